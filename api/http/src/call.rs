@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::caller::Caller;
 use crate::admin::Admin;
+use crate::ambiguity::AmbiguousQuery;
 use crate::bounds::Size;
 use crate::error::{ApiError, Code};
 use crate::json::UnknownFields;
@@ -58,6 +59,10 @@ pub(crate) struct Call {
 /// Marks a request whose response must contain no keys, whatever its caller may read.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct HideKeys;
+
+/// Marks a request whose body has queries that a person has typed, and is refused if one is ambiguous.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TypedQueries;
 
 /// Marks a request that a demoted site serves, for as long as it stays demoted.
 #[derive(Debug, Clone, Copy)]
@@ -350,6 +355,14 @@ impl Call {
     pub(crate) async fn json_body(&mut self) -> Result<Bytes, ApiError> {
         let payload = self.take_declared(Size::Buffered)?;
         let body = body::read_json(&self.request, payload, self.shared.body).await?;
+        if self.request.extensions().contains::<TypedQueries>() {
+            let body = body.clone();
+            offload::run(body.len(), move || {
+                AmbiguousQuery::check_body(&serde_json::from_slice(&body).unwrap_or_default())
+                    .map_err(|error| ApiError::invalid(error.to_string()))
+            })
+            .await?;
+        }
         self.reauthorize().await?;
         Ok(body)
     }

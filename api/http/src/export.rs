@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use actix_web::web::Bytes;
-use futures::{Stream, stream};
+use futures::{Stream, StreamExt as _, stream};
 use roost_actors::client::{ExportedIdentity, Exporter, HubClient};
 use roost_model::DeviceId;
 use roost_model::plain::{CLIENT_MODULE_OWNER, Login};
@@ -21,25 +21,39 @@ use crate::{metrics, offload};
 /// The number of response chunks buffered ahead of the socket.
 const BUFFERED_CHUNKS: usize = 4;
 
+/// How much is read before the response begins, if a hidden key can make the export fail. Up to here, a failure has a
+/// status and a cause.
+const CHECKED_BYTES: usize = 8 << 20;
+
 /// The estimated size in bytes of a line without a twin.
 const RECORD_BYTES: usize = 512;
 
 /// Starts an export and returns the response body.
 ///
-/// Errors: ServiceUnavailable before the cluster is formed.
-pub(crate) fn start(
+/// Errors: ServiceUnavailable before the cluster is formed, and those of [`KeyGuard::check_export`].
+pub(crate) async fn start(
     hub: &HubClient,
     caller: Caller,
     contents: Contents,
     guard: KeyGuard,
 ) -> Result<impl Stream<Item = Result<Bytes, actix_web::Error>> + use<>, ApiError> {
     let exporter = hub.exporter()?;
-    let (send, chunks) = mpsc::channel(BUFFERED_CHUNKS);
+    let (send, mut chunks) = mpsc::channel(BUFFERED_CHUNKS);
+    let may_be_refused = contents.keys && guard.0.is_some();
     hub.spawn(run(hub.clone(), exporter, caller, contents, guard, send));
-    Ok(stream::unfold(chunks, |mut chunks| async move {
+    let (mut checked, mut bytes) = (Vec::new(), 0);
+    while may_be_refused
+        && bytes < CHECKED_BYTES
+        && let Some(chunk) = chunks.recv().await.transpose()?
+    {
+        bytes += chunk.len();
+        checked.push(Ok(chunk));
+    }
+    let rest = stream::unfold(chunks, |mut chunks| async move {
         let chunk = chunks.recv().await?;
         Some((chunk.map_err(actix_web::Error::from), chunks))
-    }))
+    });
+    Ok(stream::iter(checked).chain(rest))
 }
 
 async fn run(

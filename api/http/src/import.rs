@@ -18,6 +18,7 @@ mod preview;
 mod reader;
 mod removed_tags;
 mod report;
+mod rollback;
 mod similar_tags;
 mod work;
 

@@ -6,7 +6,6 @@ use roost_actors::client::ExportedIdentity;
 use roost_edge::Edge;
 use roost_model::{Action, DeviceId, ErrorCode, IdentityRecord};
 use roost_provisioning::devices_with_enrollment_keys;
-use roost_service::prelude::*;
 
 use crate::call::Call;
 use crate::error::ApiError;
@@ -16,7 +15,8 @@ use crate::error::ApiError;
 pub(crate) struct KeyGuard(pub(crate) Option<Edge>);
 
 impl KeyGuard {
-    /// Such keys need the same action as the keys of enrollments.
+    /// Returns a guard that hides these keys unless the caller may write enrollments, and can thus read the same keys
+    /// there.
     pub(crate) fn for_call(call: &Call) -> Self {
         let is_restricted = call.hub().is_least_privilege()
             && call.allows(Action::ReadKeys)
@@ -51,20 +51,5 @@ impl KeyGuard {
                 Action::WriteEnrollments.requirement()
             ),
         ))
-    }
-
-    /// Checks the whole registry with [`Self::check_export`], for a response that cannot explain a failure once it has
-    /// begun. Reads nothing unless some hub issues certificates.
-    pub(crate) async fn check_registry(&self) -> Result<(), ApiError> {
-        let issues = |hub: &Edge| hub.client().has_issuing_authority();
-        if let Some(hub) = &self.0
-            && hub.all_hubs().iter().any(issues)
-        {
-            let mut exporter = hub.client().exporter()?;
-            while let Some(identities) = exporter.next().await? {
-                self.check_export(&identities).await?;
-            }
-        }
-        Ok(())
     }
 }

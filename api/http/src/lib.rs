@@ -10,6 +10,7 @@
 //! Every refusal is an `ApiError`, and only the `error` module formats it.
 
 mod admin;
+mod ambiguity;
 mod audit;
 mod body;
 mod bounds;
@@ -58,6 +59,7 @@ mod transport;
 mod tunnel;
 
 pub use admin::{Admin, AdminError, ClusterReport, RestoreOptions, RestoredHub, StandbyOptions};
+pub use ambiguity::AmbiguousQuery;
 pub use audit::set_audit_log_full;
 pub use config::HttpConfig;
 pub use dashboard::{DashboardConfig, serve_dashboard};

@@ -9,6 +9,7 @@ mod c2d;
 mod ca;
 mod cluster;
 mod completions;
+mod conditions;
 mod config;
 mod configuration;
 mod confirm;
@@ -168,7 +169,7 @@ impl Cli {
                 [] => matches,
                 ids => variables::ignore(command_line(), ids).try_get_matches()?,
             };
-            ignored::overridden_folder(&matches);
+            variables::check_folder(&matches)?;
             Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command_line()))
         });
         parsed.unwrap_or_else(|error| redact_secrets(error).exit())
@@ -241,7 +242,7 @@ impl Cli {
 
 /// Returns the definition of the command line, with its aliases and its grouped help.
 fn command_line() -> clap::Command {
-    help::group_commands(aliases::add(Cli::command()))
+    help::group_commands(aliases::add(conditions::refuse_ambiguous(Cli::command())))
 }
 
 fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {

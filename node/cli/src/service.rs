@@ -52,7 +52,7 @@ pub(crate) use received::Received;
 pub(crate) use resolver::failover_client;
 pub(crate) use routing::{endpoint_named, position_of, remove_endpoint, route_position};
 pub(crate) use sse::read_events;
-pub(crate) use target::{Target, TargetArgs};
+pub(crate) use target::{Target, TargetArgs, is_for_another_hub};
 pub(crate) use transport::{http_client, is_loopback, without_port};
 pub(crate) use trust::load_tls_config;
 pub(crate) use upload::body_pipe;

@@ -8,7 +8,7 @@ mod part;
 mod secret;
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,6 +24,8 @@ pub use secret::secret;
 
 /// The longest chain of symlinks that is followed.
 const MAX_LINKS: usize = 40;
+/// The longest first line that [`starts_with_object`] reads.
+const MAX_LINE_BYTES: u64 = 16 << 20;
 /// How long the reader of a named pipe may take to open it.
 const PIPE_READER_TIMEOUT: Duration = Duration::from_secs(10);
 const PIPE_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -124,6 +126,16 @@ pub fn check_replaceable(
         ));
     }
     Ok(())
+}
+
+/// Returns whether a file's first line is a JSON object that has one of these fields.
+pub fn starts_with_object(path: &Path, fields: &[&str]) -> bool {
+    let mut line = String::new();
+    let read = File::open(path)
+        .and_then(|file| BufReader::new(file.take(MAX_LINE_BYTES)).read_line(&mut line));
+    read.is_ok()
+        && serde_json::from_str::<serde_json::Value>(&line)
+            .is_ok_and(|object| fields.iter().any(|field| object.get(field).is_some()))
 }
 
 /// Returns the path with a suffix after its name.

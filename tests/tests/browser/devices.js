@@ -132,6 +132,27 @@ const STORIES = {
     await tab.push("Replace keys");
     await submit(tab, "Replace", { Key: "swap" });
     assert.equal((await read()).primaryKey, before.secondaryKey);
+
+    const key = (byte) => Buffer.alloc(32, byte).toString("base64");
+    const original = (await hub.call("GET", "/devices/pump-1")).authentication;
+    await tab.go("devices/pump-1");
+    for (const [button, confirmation, values, isReplaced] of [
+      ["Replace keys", "Replace", { Key: "secondary" }, false],
+      ["Replace keys", "Replace", { Key: "both" }, true],
+      ["Edit", "Save", { "Primary key": key(1), "Secondary key": key(2) }, true],
+      ["Edit", "Save", { "Primary key": key(3), "Secondary key": key(1) }, false],
+      ["Edit", "Save", { "Status reason": "serviced" }, false],
+    ]) {
+      const old = await read();
+      await tab.reload();
+      await tab.push(button);
+      await submit(tab, confirmation, values);
+      assert.equal((await read()).primaryKey !== old.primaryKey, isReplaced, JSON.stringify(values));
+    }
+    await hub.call("POST", "/devices", [{ id: "pump-1", importMode: "update", authentication: original }]);
+    await tab.go("devices/pump-1/modules");
+    await tab.getByRole("link", { name: "meter" }).click();
+    await tab.getByRole("heading", { name: "meter" }).waitFor();
     await tab.push("Edit");
     await submit(tab, "Save", { Credential: "certificateAuthority" });
     await tab.sees("X.509 certificate from a CA");
@@ -223,6 +244,33 @@ const STORIES = {
     assert.deepEqual([status, statusReason, tags], ["disabled", "stolen", { site: "north" }]);
     await tab.push("Close");
     await hub.call("POST", "/devices", [{ id: "key-1", importMode: "delete" }]);
+  },
+
+  async "an import enables a device only on request"({ hub, tab }) {
+    await hub.call("PUT", "/devices/stolen-1", { status: "disabled" });
+    const buffer = Buffer.from("id,status\nstolen-1,enabled\n");
+    for (const [isForced, result, status] of [
+      [false, "0 lines imported, 1 failed", "disabled"],
+      [true, "1 line imported, 0 failed", "enabled"],
+    ]) {
+      await tab.go("devices");
+      await tab.push("Import");
+      await tab.getByLabel("File", { exact: true }).setInputFiles({ name: "old.csv", mimeType: "text/csv", buffer });
+      await tab.getByLabel("Enable devices and replace credentials").setChecked(isForced);
+      await tab.push("Import", tab.getByRole("dialog"));
+      await tab.sees(result);
+      await tab.push("Close");
+      assert.equal((await hub.call("GET", "/devices/stolen-1")).status, status);
+    }
+    await hub.call("POST", "/devices", [{ id: "stolen-1", importMode: "delete" }]);
+  },
+
+  async "an ambiguous hyphen is refused with both spellings"({ tab }) {
+    const condition = encodeURIComponent("tags.zone-2 = 7");
+    for (const place of [`devices?q=${condition}`, `queries?q=SELECT * FROM devices WHERE ${condition}`]) {
+      await tab.go(place);
+      await tab.getByText("write tags.[[zone-2]] for a name with a hyphen, or tags.zone - 2 for").first().waitFor();
+    }
   },
 
   async "a spreadsheet is imported with a chosen encoding and id column, and merges tags"({ hub, tab }) {

@@ -20,6 +20,7 @@ mod pasted;
 mod policy;
 mod query;
 mod registry;
+mod rollback;
 mod simulate;
 mod stored_files;
 mod terminal;

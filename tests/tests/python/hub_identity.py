@@ -97,12 +97,14 @@ def a_partial_restore_asks_before_it_writes_into_another_hub(cluster):
     equal(other.run("export", "-", *options_of(other)), before)
     assert "note.txt" not in other.run("files", "list", *options_of(other))
 
-    print("an answer, --yes and a script all proceed")
+    print("an answer and --yes proceed, and a script needs --yes or --force")
     equal(on_terminal(other, "y", "restore", backup, *twins)[0], 0)
     equal(other.rest("GET", "/twins/sender")["tags"], {"state": "saved"})
     equal(on_terminal(other, "n", "restore", backup, "--missing", "--yes")[0], 0)
     other.rest("GET", "/devices/second")
-    shown = other.run("restore", backup, "--file", "note.txt", *options_of(other))
+    assert "--yes" in other.run("restore", backup, "--file", "note.txt", *options_of(other), fails=True)
+    other.run("restore", backup, *twins, "--force", *options_of(other))
+    shown = other.run("restore", backup, "--file", "note.txt", "--yes", *options_of(other))
     assert "another hub" in shown and "restored note.txt" in shown, shown
 
 
@@ -201,7 +203,7 @@ def a_gateway_that_was_created_again_is_restored_with_its_modules_and_children(c
     backup = hub.folder / "gateway.backup"
     run("backup", backup)
     saved = credentials()
-    for selection in (["--device", "gate", "--device", "child"], ["--where", "*", "--force"]):
+    for selection in (["--device", "gate", "--device", "child", "--force"], ["--where", "*", "--force"]):
         run("device", "delete", "gate", "child")
         run("device", "create", "gate", "--edge")
         run("module", "create", "gate", "filter")

@@ -8,16 +8,19 @@ use actix_web::middleware::Next;
 use actix_web::{HttpMessage as _, HttpRequest};
 use roost_model::error_code::ReasonCode;
 use roost_model::pool::PoolPermit;
+use roost_model::query::{QueryText, Source};
 use roost_model::{Action, ErrorCode};
 
 use super::offered::{ResponseHandling, response_handling};
 use super::session::{self, Scope, Session};
 use super::{Dashboard, browser, limits};
+use crate::ambiguity::AmbiguousQuery;
 use crate::audit::{self, Record};
-use crate::call::HideKeys;
+use crate::call::{HideKeys, TypedQueries};
 use crate::error::{ApiError, Code};
 use crate::feed::RecordOnlyFailure;
 use crate::observe::RouteLabel;
+use crate::query::Query;
 use crate::route::Access;
 use crate::router;
 
@@ -25,6 +28,14 @@ const PREFIX: &str = "/ui/api";
 
 /// The request header with which the page asks for keys to be included in a response.
 const SHOW_KEYS_HEADER: &str = "roost-show-keys";
+
+/// The routes whose bodies have queries or conditions on twins.
+const QUERY_ROUTES: [&str; 4] = [
+    "/devices/query",
+    "/jobs/v2/{id}",
+    "/configurations/{id}",
+    "/alarms/rules/{name}",
+];
 
 /// An authorized call, ready to be forwarded to its route.
 struct AdmittedCall {
@@ -107,6 +118,13 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<AdmittedCall, A
     };
     let session = operator.or_else(|| Session::of(dashboard, request, Scope::Hub));
     let session = session.ok_or_else(session::ended_error)??;
+    if QUERY_ROUTES.contains(&route.template) {
+        request.extensions_mut().insert(TypedQueries);
+    }
+    if let Some(condition) = Query::parse(request.query_string())?.get("where")? {
+        AmbiguousQuery::check(QueryText::Condition(condition, Source::Devices))
+            .map_err(|error| ApiError::invalid(error.to_string()))?;
+    }
     let shows_keys = request.headers().contains_key(SHOW_KEYS_HEADER);
     if shows_keys && !session.principal.allows(Action::WriteDevices) {
         let text = format!("showing keys needs {}", Action::WriteDevices.requirement());

@@ -14,8 +14,10 @@ pub(crate) struct Options {
     pub(crate) is_dry_run: bool,
     /// Whether the whole body is read before its first line is imported.
     pub(crate) is_buffered: bool,
-    /// Whether the tags of a line are merged into the stored ones.
-    pub(crate) merges_tags: bool,
+    /// Whether lines may enable existing devices, and replace the credentials of existing identities.
+    pub(crate) is_forced: bool,
+    /// Whether the tags of a line are merged into the stored ones. If `None`, only those of a table's rows are.
+    pub(crate) merges_tags: Option<bool>,
     pub(crate) reports_removed_tags: bool,
     /// The column of a table that holds the device ids.
     pub(crate) id_column: Option<String>,

@@ -22,6 +22,7 @@ use tokio::sync::mpsc;
 use super::feed::BodyError;
 use super::options::ImportParams;
 use super::reader::{Content, Item, Reader};
+use super::rollback::RollbackGuard;
 use super::work::{ParsedLine, operation, resolve_line};
 use crate::dto::{FieldEffect, ImportAction, ImportReport, ImportTotals, UncheckedIds};
 use crate::error::ApiError;
@@ -41,6 +42,9 @@ struct Preview {
     hub: HubClient,
     params: ImportParams,
     simulation: Simulation,
+    rollbacks: RollbackGuard,
+    /// Whether any line has merged its tags.
+    has_merged_tags: bool,
     response: mpsc::Sender<Bytes>,
     progress: ImportProgress,
     totals: ImportTotals,
@@ -61,6 +65,8 @@ pub(super) async fn run(
             line: params.options.first_line.saturating_sub(1),
             ..ImportProgress::default()
         },
+        rollbacks: RollbackGuard::new(&hub, params.options.is_forced).await,
+        has_merged_tags: false,
         hub,
         params,
         response,
@@ -72,7 +78,7 @@ pub(super) async fn run(
     let result = ImportReport::result(preview.progress, 0, preview.new_keys, abort_reason);
     let result = result.with_warnings(preview.warnings.to_vec());
     let tag_warnings = preview.simulation.similar_tags.to_vec();
-    let result = result.with_tag_warnings(if preview.params.options.merges_tags {
+    let result = result.with_tag_warnings(if preview.has_merged_tags {
         tag_warnings
     } else {
         Vec::new()
@@ -135,16 +141,22 @@ impl Preview {
         let limits = self.hub.limits();
         let caller = &self.params.caller;
         let has_twins = caller.allows(Action::WriteTwins) && caller.allows(Action::ReadTwins);
-        let parse = move |Item { line, content }| match content {
+        let has_rows = batch.iter().any(|item| item.is_row);
+        let merges_tags = self.params.options.merges_tags.unwrap_or(has_rows);
+        self.has_merged_tags |= merges_tags;
+        let parse = move |Item { line, content, .. }| match content {
             Content::Empty => None,
             Content::Document(text) => Some((line, operation(&text, &limits, has_twins))),
             Content::Invalid(error) => Some((line, (UncheckedIds::default(), Err(error)))),
         };
         let parsed =
             offload::always(move || Ok(Vec::from_iter(batch.into_iter().filter_map(parse))));
+        let mut parsed = parsed.await?;
+        let lines = Vec::from_iter(parsed.iter_mut().map(|(_, (_, line))| line));
+        self.rollbacks.check(&self.hub, lines).await;
         let mut lines = Vec::new();
-        for (number, (name, line)) in parsed.await? {
-            lines.push((number, name, self.check(line).await));
+        for (number, (name, line)) in parsed {
+            lines.push((number, name, self.check(line, merges_tags).await));
         }
         let valid = lines.iter().filter_map(|(.., line)| line.as_ref().ok());
         let named = valid.map(|line| (line.operation.identity().clone(), line.login.is_some()));
@@ -168,9 +180,13 @@ impl Preview {
     }
 
     /// Makes the checks that an import makes before it submits a line.
-    async fn check(&self, line: Result<ParsedLine, ApiError>) -> Result<Line, ApiError> {
+    async fn check(
+        &self,
+        line: Result<ParsedLine, ApiError>,
+        merges_tags: bool,
+    ) -> Result<Line, ApiError> {
         let mut line = line?;
-        if self.params.options.merges_tags {
+        if merges_tags {
             line.merge_tags();
         }
         if self.params.options.keep_generations {

@@ -32,6 +32,8 @@ pub(crate) struct Reader {
 pub(crate) struct Item {
     pub(crate) line: u64,
     pub(crate) content: Content,
+    /// Whether it is a row of a table.
+    pub(crate) is_row: bool,
 }
 
 #[derive(Debug)]
@@ -108,9 +110,7 @@ impl Reader {
             self.format.read(self.line, line, &mut items);
         }
         self.format.end(&mut items);
-        let line = self.line;
-        let content = Content::Empty;
-        items.push(Item { line, content });
+        items.push(Item::new(self.line, Content::Empty));
         items
     }
 
@@ -138,9 +138,16 @@ impl Reader {
 // === impl Item ===
 
 impl Item {
+    fn new(line: u64, content: Content) -> Self {
+        Item {
+            line,
+            content,
+            is_row: false,
+        }
+    }
+
     fn invalid(line: u64, error: ApiError) -> Self {
-        let content = Content::Invalid(error);
-        Item { line, content }
+        Self::new(line, Content::Invalid(error))
     }
 }
 
@@ -239,8 +246,7 @@ impl Format {
                     Format::Lines if !trimmed.is_empty() => parse_line(trimmed),
                     _ => Content::Empty,
                 };
-                let line = number;
-                items.push(Item { line, content });
+                items.push(Item::new(number, content));
             }
         }
     }
@@ -288,6 +294,7 @@ fn drain_documents(
             Ok(Some(Found::Document(document))) => items.push(Item {
                 line: line_offset.saturating_add(document.line),
                 content: Content::Document(document.text),
+                is_row: documents.is_table(),
             }),
             Ok(Some(Found::Fault(fault))) => {
                 let line = line_offset.saturating_add(fault.line);

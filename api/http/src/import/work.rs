@@ -21,6 +21,7 @@ use super::options::ImportParams;
 use super::reader::{self, Content, Item, Reader};
 use super::removed_tags::PathSet;
 use super::report::Reports;
+use super::rollback::{CONCURRENT_READS, RollbackGuard};
 use crate::audit::{Record, check_capacity};
 use crate::dto::{ImportRequest, ThumbprintChange, UncheckedIds};
 use crate::error::ApiError;
@@ -28,8 +29,6 @@ use crate::rights::check_twin;
 use crate::{json, metrics, offload};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
-/// The number of lines whose stored tags are read together.
-const CONCURRENT_READS: usize = 64;
 
 /// The size of a line that is not empty, the ids that it names, and its operation.
 type ParsedItem = (usize, UncheckedIds, Result<ParsedLine, ApiError>);
@@ -40,6 +39,7 @@ struct ImportTask {
     record: Option<Record>,
     reported_at: Instant,
     importer: Importer,
+    rollbacks: RollbackGuard,
     reports: Reports,
     hub: HubClient,
     can_write_twins: bool,
@@ -61,6 +61,7 @@ pub(super) async fn run(
     let mut reader = Reader::for_request(&params.options);
     let can_write_twins = params.caller.allows(Action::WriteTwins);
     let mut work = ImportTask {
+        rollbacks: RollbackGuard::new(&hub, params.options.is_forced).await,
         params,
         record,
         reported_at: Instant::now(),
@@ -141,14 +142,14 @@ async fn store_logins(
 /// A line's registry operation, and the MQTT login to store after it.
 #[derive(Debug)]
 pub(crate) struct ParsedLine {
-    operation: BulkOperation,
+    pub(super) operation: BulkOperation,
     /// The fields that an existing identity keeps.
     pub(crate) omitted: OmittedFields,
-    login: Option<LoginChange>,
+    pub(super) login: Option<LoginChange>,
     has_chosen_type: bool,
     thumbprint_change: Option<ThumbprintChange>,
     /// An error only if the import keeps generations: all others ignore the field.
-    generation: Result<Option<Generation>, ApiError>,
+    pub(super) generation: Result<Option<Generation>, ApiError>,
 }
 
 impl ParsedLine {
@@ -261,20 +262,24 @@ impl ImportTask {
     /// gives the reason.
     async fn import_items(&mut self, items: Vec<Item>) -> Result<(), String> {
         let mut previous_line = None;
-        let reads_tags = (self.params.options.reports_removed_tags
-            || self.params.options.merges_tags)
-            && self.params.caller.allows(Action::ReadTwins);
-        let batch_size = if reads_tags { CONCURRENT_READS } else { 1 };
+        let may_read_tags = self.params.caller.allows(Action::ReadTwins);
+        let reports_removed_tags = self.params.options.reports_removed_tags;
         let mut items = items.into_iter();
         while !items.as_slice().is_empty() {
-            let batch = Vec::from_iter(items.by_ref().take(batch_size));
-            let batch = self.parse_batch(batch).await;
+            let batch = Vec::from_iter(items.by_ref().take(CONCURRENT_READS));
+            let mut batch = self.parse_batch(batch).await;
+            let parsed = batch.iter_mut().filter_map(|(_, item)| item.as_mut());
+            let lines = Vec::from_iter(parsed.map(|(.., line)| line));
+            self.rollbacks.check(&self.hub, lines).await;
             let mut reads = Vec::new();
             for (_, item) in &batch {
                 let change = match item {
-                    Some((.., Ok(parsed))) if reads_tags => parsed.tag_change(),
+                    Some((.., Ok(parsed))) if may_read_tags => parsed.tag_change(),
                     _ => None,
                 };
+                let change = change.filter(|(_, tags)| {
+                    reports_removed_tags || matches!(tags, SectionChange::Merge(_))
+                });
                 reads.push(self.reports.removed_tags.find(&self.hub, change));
             }
             let removals = join_all(reads).await;
@@ -336,7 +341,11 @@ impl ImportTask {
     }
 
     async fn parse_item(&mut self, item: Item) -> Option<ParsedItem> {
-        let Item { line, content } = item;
+        let Item {
+            line,
+            content,
+            is_row,
+        } = item;
         let text = match content {
             Content::Empty => return None,
             Content::Document(text) => text,
@@ -349,7 +358,7 @@ impl ImportTask {
         let (name, mut parsed) = read.unwrap_or_else(|error| (UncheckedIds::default(), Err(error)));
         self.warnings
             .check(line, &name.device, name.module.as_deref(), &name.mode);
-        if self.params.options.merges_tags
+        if self.params.options.merges_tags.unwrap_or(is_row)
             && let Ok(parsed) = &mut parsed
         {
             parsed.merge_tags();

@@ -2,7 +2,7 @@
 
 use actix_web::HttpResponse;
 use actix_web::http::header::{CONTENT_TYPE, HeaderName};
-use roost_model::{Action, Actions};
+use roost_model::{Action, Actions, Level};
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -41,10 +41,7 @@ pub(crate) async fn export(call: Call) -> HandlerResult {
     let details = format!("keys={}; twins={}", contents.keys, contents.twins);
     Record::set_details(&call.request, &details);
     let guard = KeyGuard::for_call(&call);
-    if contents.keys {
-        guard.check_registry().await?;
-    }
-    let stream = export::start(call.hub(), call.caller(), contents, guard)?;
+    let stream = export::start(call.hub(), call.caller(), contents, guard).await?;
     let mut response = HttpResponse::Ok();
     response.insert_header((CONTENT_TYPE, NDJSON));
     if !contents.twins {
@@ -70,7 +67,10 @@ pub(crate) async fn export(call: Call) -> HandlerResult {
             description = "Reads the whole body, of at most 16 MiB, before the first line is imported. For clients \
                 that cannot read a response while they send, such as browsers"),
         ("mergeTags" = Option<bool>, Query,
-            description = "Merges the tags of each line into the stored ones, instead of replacing them"),
+            description = "Whether the tags of each line are merged into the stored ones, or replace them. When \
+                absent, those of CSV are merged and those of JSON replace"),
+        ("force" = Option<bool>, Query,
+            description = "Lets lines enable disabled devices, and give existing identities other credentials"),
         ("idColumn" = Option<String>, Query,
             description = "The column of a CSV body that holds the device ids; `id` or `deviceId` when absent"),
         ("roost-report-removed-tags" = Option<bool>, Header,
@@ -115,7 +115,11 @@ pub(crate) async fn import(mut call: Call) -> HandlerResult {
     if reports_removed_tags {
         call.rely_on(Action::ReadTwins.into());
     }
-    let merges_tags = call.query.flag("mergeTags")?;
+    // Until the upgrade is finished, a request means what it does at a node of release 0.7.
+    let is_upgraded = call.hub().level() >= Level::V0_8;
+    let is_forced = call.query.flag("force")? || !is_upgraded;
+    let is_chosen = call.query.get("mergeTags")?.is_some() || !is_upgraded;
+    let merges_tags = is_chosen.then_some(call.query.flag("mergeTags")?);
     let id_column = call
         .query
         .get("idColumn")?
@@ -130,6 +134,7 @@ pub(crate) async fn import(mut call: Call) -> HandlerResult {
         keep_generations,
         is_dry_run,
         is_buffered,
+        is_forced,
         merges_tags,
         reports_removed_tags,
         id_column,

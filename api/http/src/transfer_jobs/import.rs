@@ -249,7 +249,7 @@ impl Import<'_> {
         let limits = self.hub.limits();
         let can_write_twins = self.job.spec.has_twins;
         self.batch_bytes = 0;
-        let parse = move |Item { line, content }| match content {
+        let parse = move |Item { line, content, .. }| match content {
             Content::Empty => None,
             Content::Document(text) => {
                 Some((line, text.len(), operation(&text, &limits, can_write_twins)))

@@ -39,9 +39,9 @@ async fn a_restore_keeps_aged_data_and_jobs_and_reapplies_configurations() -> an
         .await?
         .error_for_status()?;
     let output = operator
-        .run(&["restore", &file, "--device", "lamp-1"])
+        .run(&["restore", &file, "--device", "lamp-1", "--force"])
         .await?;
-    assert!(output.contains("lamp-1 is disabled"), "{output}");
+    assert!(output.contains("restored lamp-1"), "{output}");
     until_shown(&hub, "/twins/lamp-1", r#""b":2"#).await?;
 
     println!("the job and the file expire in the original hub, but not in the restored one");

@@ -93,7 +93,7 @@ async fn undo_twin_update(hub: &Hub) -> anyhow::Result<()> {
     assert_eq!(after["status"], "disabled");
     assert_eq!(after["authentication"], revoked["authentication"]);
 
-    restore(hub, "--device lamp-2", "old ones valid again").await?;
+    restore(hub, "--device lamp-2 --force", "restored lamp-2").await?;
     assert_eq!(device(&owner, 2).await?, before);
     Ok(())
 }

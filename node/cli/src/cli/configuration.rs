@@ -6,7 +6,9 @@ use anyhow::ensure;
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use roost::output::{Paint, Table, one_line, out, outln, pretty_json, value_text};
+use roost_http::AmbiguousQuery;
 use roost_model::DeviceId;
+use roost_model::query::QueryText;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -245,6 +247,7 @@ impl Fields {
         let content = Content::read(content, is_for_modules)?;
         let mut fields = self.apply_to(Value::Object(content.settings.clone()));
         fields["id"] = id.as_str().into();
+        AmbiguousQuery::check_body(&fields)?;
         for name in ["id", "targetCondition", "priority"] {
             if let Some(value) = content.settings.get(name)
                 && *value != fields[name]
@@ -283,6 +286,9 @@ impl Fields {
     ) -> anyhow::Result<()> {
         let ConfigurationRef { id, common } = &self.named;
         let path = ["configurations", id];
+        for (_, query) in &self.metric {
+            AmbiguousQuery::check(QueryText::Query(query))?;
+        }
         let mut current = common.get(&path).await?;
         remove_fields(&mut current["labels"], removed_labels, "label")?;
         remove_fields(

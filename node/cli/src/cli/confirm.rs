@@ -27,6 +27,11 @@ impl Confirm {
         !self.yes && !cfg!(test) && io::stdin().is_terminal() && io::stderr().is_terminal()
     }
 
+    /// Returns `true` if nobody confirms: `--yes` is absent, and there is no terminal to ask on.
+    pub(crate) fn is_unattended(self) -> bool {
+        !self.yes && !self.is_interactive()
+    }
+
     /// Asks whether to delete the items of this `kind` with these `names` from the client's hub.
     ///
     /// # Errors

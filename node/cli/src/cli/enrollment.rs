@@ -11,7 +11,6 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 use roost::files;
 use roost::output::{Paint, Table, out, outln, pretty_json};
-use roost_admin::provisioning::Attestation;
 use roost_model::text::tidy;
 use roost_model::{ErrorCode, SymmetricKey, exponential_backoff};
 use serde_json::json;
@@ -79,12 +78,15 @@ enum EnrollmentCommand {
         /// JSON documents of the service API, or CSV with a header such as registrationId,primaryKey,secondaryKey; `-` is standard input
         #[arg(value_name = "FILE")]
         file: PathBuf,
+        /// Let the file enable disabled enrollments and replace credentials, even with ones that were revoked
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         common: CommonArgs,
     },
     /// Write all groups and enrollments with their keys, one JSON document per line
     Export {
-        /// The file, which only its owner can read; `-` is standard output
+        /// The file, which may be an earlier export, and which only its owner can read; `-` is standard output
         #[arg(value_name = "FILE", default_value = "-")]
         file: PathBuf,
         #[command(flatten)]
@@ -125,8 +127,13 @@ impl EnrollmentArgs {
             EnrollmentCommand::Enable(named) => named.set_status("enabled").await,
             EnrollmentCommand::Disable(named) => named.set_status("disabled").await,
             EnrollmentCommand::Delete { named, confirm } => named.delete(confirm).await,
-            EnrollmentCommand::Import { file, common } => {
-                let (imported, failed) = import_enrollments(&common.connect()?, &file).await?;
+            EnrollmentCommand::Import {
+                file,
+                force,
+                common,
+            } => {
+                let (imported, failed) =
+                    import_enrollments(&common.connect()?, &file, force).await?;
                 let counts = json!({"imported": imported, "failed": failed});
                 common.report(
                     "imported",
@@ -186,7 +193,7 @@ impl EnrollmentRef {
     async fn show(&self, with_keys: bool) -> anyhow::Result<()> {
         let (client, path, mut document) = self.find().await?;
         if with_keys {
-            document.enrollment.attestation = Some(attestation(&client, path, &self.id).await?);
+            document.enrollment.attestation = Some(client.attestation(path, &self.id).await?);
         }
         outln!("{}", style::document(&document, self.common.json)?);
         Ok(())
@@ -248,17 +255,6 @@ fn is_throttled(error: &anyhow::Error) -> bool {
         .is_some_and(|error| error.is(ErrorCode::ThrottlingException))
 }
 
-async fn attestation(client: &ServiceClient, path: &str, id: &str) -> anyhow::Result<Attestation> {
-    let response = client
-        .send_bytes(
-            Method::POST,
-            &[path, id, "attestationmechanism"],
-            Vec::new(),
-        )
-        .await?;
-    Ok(response.json().await?)
-}
-
 async fn derive_key(
     group: &str,
     id: &str,
@@ -266,7 +262,9 @@ async fn derive_key(
     common: &CommonArgs,
 ) -> anyhow::Result<()> {
     roost_provisioning::check_registration_id(id)?;
-    let keys = attestation(&common.connect()?, enrollments_path(true), group)
+    let keys = common
+        .connect()?
+        .attestation(enrollments_path(true), group)
         .await?
         .symmetric_key;
     let key = keys.and_then(|keys| {

@@ -1,7 +1,5 @@
 //! `roost export`
 
-use std::fs::File;
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -65,7 +63,5 @@ impl ExportArgs {
 }
 
 fn is_export(path: &Path) -> bool {
-    let mut start = [0; 6];
-    let read = File::open(path).and_then(|mut file| file.read_exact(&mut start));
-    read.is_ok() && start == *br#"{"id":"#
+    files::starts_with_object(path, &["eTag"])
 }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use clap::ArgMatches;
-use clap::parser::ValueSource;
 use reqwest::Url;
 use roost_admin::Endpoint;
 use roost_model::nearest::{Reach, nearest};
@@ -21,24 +19,6 @@ pub(super) fn repeated_names<'a>(label: &str, names: impl Iterator<Item = &'a st
         warn(&format!(
             "{label} {name} is repeated; only one value is used"
         ));
-    }
-}
-
-/// Warns if `--data` names a development cluster, while a variable selects the hub.
-pub(super) fn overridden_folder(mut matches: &ArgMatches) {
-    while let Some((_, inner)) = matches.subcommand() {
-        matches = inner;
-    }
-    let has_source = |name: &str, source| {
-        matches.ids().any(|id| id == name) && matches.value_source(name) == Some(source)
-    };
-    if has_source("data", ValueSource::CommandLine)
-        && has_source("connection_string", ValueSource::EnvVariable)
-        && std::env::var_os("ROOST_CONNECTION_STRING").is_some_and(|value| !value.is_empty())
-    {
-        warn(
-            "ROOST_CONNECTION_STRING selects the hub, not --data; unset it to use that folder's hub",
-        );
     }
 }
 

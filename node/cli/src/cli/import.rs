@@ -23,6 +23,7 @@ Examples:
   roost import devices.txt --first-line 250001     resume an interrupted import
   roost import devices.txt --keep-generations      keep IoT Edge modules working
   roost import sites.csv --replace-tags            remove the tags that the file omits
+  roost import new-keys.csv --force                replace the keys of existing devices
   roost import sensors.csv --id-column Sensor_ID
   roost import - < devices.txt
   roost import --mosquitto-passwords /etc/mosquitto/passwd --profile unrestricted
@@ -35,7 +36,8 @@ accepted: multi-line documents, a JSON array of documents, the output of `az iot
 and CSV whose first line names the columns: id, status, …, and tags such as site or tags.room.floor.
 
 An existing device keeps the fields that its line omits. The tags of CSV are merged into the old
-ones. Tags and properties in JSON replace the old ones.";
+ones. Tags and properties in JSON replace the old ones. A line that would enable a disabled device,
+or give an existing one other credentials, fails without --force.";
 
 /// Create, change or delete the devices listed in a file
 #[derive(Debug, Args)]
@@ -93,6 +95,10 @@ pub(super) struct ImportArgs {
     #[arg(long, conflicts_with = "errors")]
     dry_run: bool,
 
+    /// Let lines enable disabled devices and replace credentials, even with ones that were revoked
+    #[arg(long)]
+    force: bool,
+
     /// Has no effect, because an import asks nothing
     #[arg(long)]
     yes: bool,
@@ -105,12 +111,13 @@ impl ImportArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         if let (Some(passwords), Some(profile)) = (&self.mosquitto_passwords, &self.profile) {
             let client = ServiceClient::new(&self.target.resolve()?)?;
-            return mosquitto::import(&client, passwords, profile, self.dry_run).await;
+            return mosquitto::import(&client, passwords, profile, self.dry_run, self.force).await;
         }
         if let Some(acl) = &self.mosquitto_acl {
             let passwords = self.mosquitto_passwords.as_deref();
             let client = ServiceClient::new(&self.target.resolve()?)?;
-            return mosquitto::import_with_acl(&client, passwords, acl, self.dry_run).await;
+            return mosquitto::import_with_acl(&client, passwords, acl, self.dry_run, self.force)
+                .await;
         }
         let file = self.file.context("name a file to import")?;
         ensure!(
@@ -119,6 +126,9 @@ impl ImportArgs {
             files::shown(&file, "input")
         );
         let client = ServiceClient::new(&self.target.resolve()?)?;
+        if let Some(errors) = self.errors.as_ref().filter(|errors| **errors != file) {
+            files::check_replaceable(errors, "a list of errors", is_error_file)?;
+        }
         let errors = self.errors.unwrap_or_else(|| error_file_for(&file));
         let import = if self.dry_run {
             Import::dry_run(client, &file, self.first_line, self.id_column)?
@@ -136,7 +146,7 @@ impl ImportArgs {
             _ => Tags::ByFormat,
         };
         let import = import.with_generations(generations).with_tags(tags);
-        let imported = import.run().await?;
+        let imported = import.with_force(self.force).run().await?;
         for warning in &imported.warnings {
             eprintln!("warning: {}", one_line(warning));
         }
@@ -191,6 +201,10 @@ fn error_file_for(file: &Path) -> PathBuf {
     } else {
         files::beside(file, ".errors")
     }
+}
+
+fn is_error_file(path: &Path) -> bool {
+    files::starts_with_object(path, &["errorStatus"])
 }
 
 /// Formats a count in lines if the input has one document per line, and otherwise in devices.

@@ -11,7 +11,7 @@ use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_admin::{PolicyDocument, PolicyRequest};
 
 use super::confirm::Confirm;
-use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::service::{KeyKind, Received, ServiceClient, TargetArgs};
 use crate::style;
 
 const EXAMPLES: &str = "\
@@ -19,7 +19,7 @@ Examples:
   roost policy list
   roost policy create dashboards --rights ServiceConnect
   roost policy create grafana --role reader        read-only, without devices' keys
-  roost policy show dashboards                     its connection strings
+  roost policy show dashboards --keys              its connection strings
   roost policy rotate-key dashboards secondary     then move its users, then rotate primary
   roost policy update dashboards --rights ServiceConnect,RegistryRead
   roost policy delete dashboards
@@ -31,6 +31,8 @@ Roles: reader, consumer, twin-contributor, registry-contributor, contributor, tu
 Permissions and roles add up. An update replaces both.
 A change is applied on all nodes when the command exits. It closes device connections that were
 opened with a replaced or deleted key.";
+
+const BOTH_KEYS: &[KeyKind] = &[KeyKind::Primary, KeyKind::Secondary];
 
 /// Manage shared access policies and their keys
 #[derive(Debug, Args)]
@@ -145,17 +147,18 @@ fn permissions(policy: &PolicyDocument) -> String {
     Vec::from_iter(rights.into_iter().chain(roles)).join(", ")
 }
 
-/// Prints a policy with the connection strings of its keys.
-fn print(client: &ServiceClient, policy: &PolicyDocument) {
+/// Prints a policy with the connection strings of these of its keys.
+fn print(client: &ServiceClient, policy: &PolicyDocument, keys: &[KeyKind]) {
     let paint = Paint::stdout();
     outln!("{}", paint.strong(&policy.key_name));
     let label = style::label("permissions", "rights");
     let width = if style::is_terminal() { 13 } else { 11 };
     outln!("  {label:<width$}{}", one_line(&permissions(policy)));
-    for (label, key) in [
-        ("primary", &policy.primary_key),
-        ("secondary", &policy.secondary_key),
-    ] {
+    for kind in keys {
+        let (label, key) = match kind {
+            KeyKind::Primary => ("primary", &policy.primary_key),
+            KeyKind::Secondary => ("secondary", &policy.secondary_key),
+        };
         let Some(key) = key else { continue };
         let host = client.host();
         let name = &policy.key_name;

@@ -8,9 +8,9 @@ use anyhow::bail;
 use clap::Args;
 use roost::files;
 use roost::output::{json, lines, out, outln};
+use roost_http::AmbiguousQuery;
 use roost_model::query::{Query, QueryText};
 
-use super::input;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
 
@@ -61,9 +61,7 @@ impl QueryArgs {
             Ok(query) => query,
             Err(error) => bail!("invalid query:\n{}", error.render(&text)),
         };
-        for warning in QueryText::Query(&text).warnings() {
-            input::warn(&warning);
-        }
+        AmbiguousQuery::check(QueryText::Query(&text))?;
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let limit = self.max as usize;
         let mut results = Vec::new();

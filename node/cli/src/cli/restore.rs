@@ -75,9 +75,8 @@ A hub that --name renames always starts paused, until `roost endpoint resume --a
 For 24 hours a restored hub deletes no events, files or job history by age. Unfinished jobs are
 paused, and `roost job resume` gives them the time that they had left.
 
-With --device, a device gets its keys, status, twin and modules back. The command warns if that
-enables it or replaces its keys. --where does neither without --force. An interrupted command
-can be run again.";
+--device and --where restore the twins and modules of devices. Without --force, they neither enable
+a device nor replace its credentials. An interrupted command can be run again.";
 
 const NOTHING_RESTORED: &str = "nothing was restored";
 

@@ -18,10 +18,10 @@ use roost_mqtt::MqttConfig;
 use roost_sinks::RoutingConfig;
 
 use super::nodes::{AMQP_PORT, CLUSTER_PORT, DevNode, HTTPS_PORT, METRICS_PORT, MQTT_PORT};
-use super::rsa::RsaCertificate;
+use super::rsa::{self, RsaCertificate};
 use super::settings::Settings;
 use super::{CERTIFICATE_LIFETIME, DevError, dashboard, policies};
-use crate::pki::{Authority, ServerName};
+use crate::pki::{Authority, KeyKind, ServerName};
 
 /// The block cache size, kept small because the nodes share one machine.
 const CACHE_SIZE: ByteSize = ByteSize::mebibytes(128);
@@ -49,7 +49,12 @@ pub(super) fn prepare(
 ) -> Result<Prepared, DevError> {
     let policies_file = directory.join("policies.toml");
     let policies = policies::load_or_create(&policies_file, key)?;
-    let authority = Authority::load_or_create(directory, "Roost development authority")?;
+    // A hub with a host name is for real devices, some of which verify only RSA. Generating that key delays the start.
+    let kind = match &settings.hostname {
+        Some(name) if name.as_str() != "localhost" => rsa::KEY_KIND,
+        _ => KeyKind::P256,
+    };
+    let authority = Authority::load_or_create(directory, "Roost development authority", kind)?;
     let names = server_names(settings, nodes);
     let distribution_point = authority.distribution_point(&[server_name(&settings.host())]);
     let authority = authority.with_revocation_list(distribution_point.clone(), Vec::new());
@@ -253,6 +258,18 @@ mod tests {
         let ca = std::fs::read(folder.path().join("ca.pem")).unwrap();
         let prepared = prepare(folder.path(), &settings, &nodes, None).unwrap();
         assert_eq!(std::fs::read(&prepared.ca).unwrap(), ca, "the CA is kept");
+        // NetX Duo verifies only RSA, and finds no name after an address.
+        let pem = std::fs::read(folder.path().join("server.pem")).unwrap();
+        let der = roost_model::x509::certificates_from(&pem)
+            .unwrap()
+            .remove(0);
+        let find = |part: &[u8]| {
+            der.windows(part.len())
+                .position(|window| window == part)
+                .unwrap()
+        };
+        find(b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0b"); // sha256WithRSAEncryption
+        assert!(find(b"\x82\x08hub.test") < find(&[0x87, 4, 127, 0, 0, 1]));
         for node in &nodes {
             let config = NodeConfig::load(&node.config).unwrap();
             assert_eq!(config.cluster.node_id, u64::from(node.id));

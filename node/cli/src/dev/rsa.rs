@@ -13,7 +13,7 @@ use super::CERTIFICATE_LIFETIME;
 use crate::pki::{Authority, DistributionPoint, KeyKind, PkiError, ServerName};
 
 const NAME: &str = "server-rsa";
-const BITS: usize = 2048;
+pub(super) const KEY_KIND: KeyKind = KeyKind::Rsa(2048);
 
 /// The location and names of the RSA certificate, which may not exist yet.
 #[derive(Debug, Clone)]
@@ -56,7 +56,7 @@ impl RsaCertificate {
         let generate = move || {
             let result = Authority::load(&rsa.directory).and_then(|authority| {
                 let authority = authority
-                    .with_keys(KeyKind::Rsa(BITS))
+                    .with_keys(KEY_KIND)
                     .with_revocation_list(rsa.distribution_point.clone(), Vec::new());
                 let issued = authority.issue_server(&rsa.names, CERTIFICATE_LIFETIME)?;
                 Ok(issued.write(&rsa.directory, NAME)?)

@@ -169,7 +169,11 @@ impl Authority {
     ///
     /// # Errors
     /// As for [`Authority::load`] and [`Authority::create`].
-    pub(crate) fn load_or_create(folder: &Path, name: &str) -> Result<Self, PkiError> {
+    pub(crate) fn load_or_create(
+        folder: &Path,
+        name: &str,
+        kind: KeyKind,
+    ) -> Result<Self, PkiError> {
         if folder.join(CERTIFICATE_FILE).is_file() {
             return Self::load(folder);
         }
@@ -187,7 +191,7 @@ impl Authority {
                 backup_path.display()
             );
         }
-        Self::create(folder, name, KeyKind::default())
+        Self::create(folder, name, kind)
     }
 
     /// Returns the PEM file that clients and nodes trust.
@@ -372,6 +376,9 @@ fn server_params(names: &[ServerName], lifetime: Duration) -> Result<Certificate
         return Err(PkiError::Name(String::new()));
     };
     let mut params = base_params(&first.to_string(), lifetime)?;
+    // NetX Duo finds no DNS name that follows an address.
+    let mut names = names.to_vec();
+    names.sort_by_key(|name| matches!(name, ServerName::Address(_)));
     params.subject_alt_names = names
         .iter()
         .map(|name| match name {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use roost::files::{self, Access, FileError};
+use roost_model::CertificateFacts;
 use roost_model::x509::{InvalidPem, certificates_from, thumbprints};
 
 /// A signed certificate with its private key, both PEM.
@@ -19,6 +20,15 @@ pub(crate) struct Issued {
 pub(crate) struct IssuedFiles {
     pub(crate) certificate: PathBuf,
     pub(crate) key: PathBuf,
+}
+
+impl IssuedFiles {
+    fn new(folder: &Path, name: &str) -> Self {
+        Self {
+            certificate: folder.join(format!("{name}.pem")),
+            key: folder.join(format!("{name}-key.pem")),
+        }
+    }
 }
 
 impl Issued {
@@ -36,21 +46,37 @@ impl Issued {
         Ok(thumbprints(der.first().map_or(&[], Vec::as_slice)))
     }
 
+    /// Like [`Issued::write`], but replaces only an earlier certificate of the same subject, and its key.
+    ///
+    /// # Errors
+    /// As for [`Issued::write`]; another file has one of the names.
+    pub(crate) fn write_for_subject(
+        &self,
+        folder: &Path,
+        name: &str,
+    ) -> Result<IssuedFiles, FileError> {
+        let paths = IssuedFiles::new(folder, name);
+        let subject = |pem: &[u8]| {
+            let chain = certificates_from(pem).ok()?;
+            Some(CertificateFacts::read(chain.first()?).ok()?.subject)
+        };
+        let earlier = std::fs::read(&paths.certificate).unwrap_or_default();
+        let is_same = subject(&earlier) == subject(self.certificate.as_bytes());
+        for path in [&paths.certificate, &paths.key] {
+            files::check_replaceable(path, "from an earlier certificate of this identity", |_| {
+                is_same
+            })?;
+        }
+        self.write(folder, name)
+    }
+
     /// Writes `{name}.pem` and, readable by the owner only, `{name}-key.pem`.
     ///
     /// # Errors
-    /// The folder cannot be written, or the files would replace those of its CA.
+    /// The folder cannot be written.
     pub(crate) fn write(&self, folder: &Path, name: &str) -> Result<IssuedFiles, FileError> {
-        let ca_key = folder.join("ca-key.pem");
-        if matches!(name, "ca" | "ca-key") && ca_key.exists() {
-            let reason = "it is the key of a CA; give --out another folder";
-            return Err(FileError::new("replace", &ca_key, reason));
-        }
         files::create_folder(folder)?;
-        let written = IssuedFiles {
-            certificate: folder.join(format!("{name}.pem")),
-            key: folder.join(format!("{name}-key.pem")),
-        };
+        let written = IssuedFiles::new(folder, name);
         files::write(&written.key, &self.key, Access::Owner)?;
         files::write(&written.certificate, &self.certificate, Access::Everyone)?;
         Ok(written)

@@ -132,7 +132,7 @@ fn a_ca_is_never_overwritten_and_a_missing_one_is_reported() {
         .to_string();
     assert!(error.contains("roost pki init"), "{error}");
     let before = std::fs::read(folder.path().join("ca.pem")).unwrap();
-    Authority::load_or_create(folder.path(), "test").unwrap();
+    Authority::load_or_create(folder.path(), "test", KeyKind::P256).unwrap();
     assert_eq!(std::fs::read(folder.path().join("ca.pem")).unwrap(), before);
 }
 
@@ -140,21 +140,33 @@ fn a_ca_is_never_overwritten_and_a_missing_one_is_reported() {
 fn a_ca_is_created_again_if_only_its_key_was_written() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("ca-key.pem"), "half").unwrap();
-    Authority::load_or_create(folder.path(), "test").unwrap();
+    Authority::load_or_create(folder.path(), "test", KeyKind::P256).unwrap();
     Authority::load(folder.path()).unwrap();
     let kept = std::fs::read(folder.path().join("ca-key.pem.old-1")).unwrap();
     assert_eq!(kept, b"half");
 }
 
 #[test]
-fn a_certificate_named_like_the_ca_does_not_replace_it() {
+fn a_device_certificate_replaces_only_an_earlier_one_of_its_subject() {
     let folder = tempfile::tempdir().unwrap();
     let authority = Authority::create(folder.path(), "test", KeyKind::P256).unwrap();
-    let issued = authority
-        .issue_node(1, std::time::Duration::from_secs(60))
-        .unwrap();
-    for name in ["ca", "ca-key"] {
-        assert!(issued.write(folder.path(), name).is_err());
+    let node = authority.issue_node(1, YEAR).unwrap();
+    node.write(folder.path(), "node-1").unwrap();
+    for (subject, name, is_written) in [
+        ("a-b", "a-b", true),
+        ("a-b", "a-b", true),
+        ("a/b", "a-b", false),
+        ("a-b-key", "a-b-key", false),
+        ("node-1", "node-1", false),
+        ("ca", "ca", false),
+        ("ca-key", "ca-key", false),
+    ] {
+        let issued = authority.issue_client(subject, YEAR).unwrap();
+        assert_eq!(
+            issued.write_for_subject(folder.path(), name).is_ok(),
+            is_written,
+            "{subject}"
+        );
     }
 }
 

@@ -279,29 +279,27 @@ impl ServiceClient {
     }
 
     /// Starts an import that stops when its connection closes, so that it does not compete with a retry.
-    /// If `merge_tags` is `Some(false)`, the hub reports the tags that it removes.
+    /// `flags` are query parameters, each of which is sent only if it is set.
     ///
     /// # Errors
     /// The hub is unreachable or rejects the request.
     pub(crate) async fn start_import(
         &self,
         first_line: u64,
-        keep_generations: bool,
-        is_dry_run: bool,
-        merge_tags: Option<bool>,
+        flags: &[(&str, bool)],
+        reports_removed_tags: bool,
         body: Body,
     ) -> Result<Response, ServiceError> {
         let first_line = first_line.to_string();
         let mut query = vec![("firstLine", first_line.as_str())];
-        query.extend(keep_generations.then_some(("keepGenerations", "true")));
-        query.extend((merge_tags == Some(true)).then_some(("mergeTags", "true")));
-        query.extend(is_dry_run.then_some(("dryRun", "true")));
+        let set = flags.iter().filter(|(_, is_set)| *is_set);
+        query.extend(set.map(|(name, _)| (*name, "true")));
         let request = self
             .request(Method::POST, &["admin", "import"], &query)
             .header("roost-stop-on-disconnect", "true")
             .header(
                 "roost-report-removed-tags",
-                (merge_tags == Some(false)).to_string(),
+                reports_removed_tags.to_string(),
             )
             .body(body);
         Ok(self.send(request).await?.response)

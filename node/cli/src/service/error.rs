@@ -32,7 +32,7 @@ pub(crate) enum ServiceError {
     #[error("there is no context {0}; `roost context list` shows the saved ones")]
     NoSuchContext(String),
     #[error(
-        "--context selects the hub, so it cannot be combined with --connection-string or --data"
+        "--context selects the hub, so it cannot be combined with --connection-string or --data, nor ROOST_CONTEXT with ROOST_CONNECTION_STRING or ROOST_DATA"
     )]
     ContextConflict,
     #[error("the context needs a sign-in to {0}: run `roost login`")]

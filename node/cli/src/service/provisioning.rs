@@ -2,7 +2,7 @@
 
 use reqwest::Method;
 use roost_admin::issuance::EnrollmentIssuer;
-use roost_admin::provisioning::{Enrollment, ProvisioningReport};
+use roost_admin::provisioning::{Attestation, Enrollment, ProvisioningReport};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -41,6 +41,20 @@ pub(crate) fn enrollments_path(is_group: bool) -> &'static str {
 }
 
 impl ServiceClient {
+    /// Returns the keys or certificates of an enrollment. `path` is its [`enrollments_path`].
+    ///
+    /// # Errors
+    /// There is no such enrollment, or the hub returns another error.
+    pub(crate) async fn attestation(
+        &self,
+        path: &str,
+        id: &str,
+    ) -> Result<Attestation, ServiceError> {
+        let path = [path, id, "attestationmechanism"];
+        let response = self.send_bytes(Method::POST, &path, Vec::new()).await?;
+        response.json().await
+    }
+
     /// Returns the provisioning settings and counts.
     ///
     /// # Errors

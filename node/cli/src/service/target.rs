@@ -152,6 +152,13 @@ impl TargetArgs {
     }
 }
 
+/// Returns whether `key` is a valid connection string for a hub that is not in the development cluster in `data`.
+pub(crate) fn is_for_another_hub(key: &str, data: &Path) -> bool {
+    let manifest = Manifest::read(data).ok().flatten();
+    read_connection_string(key)
+        .is_ok_and(|key| manifest.is_none_or(|manifest| !is_development(&manifest, data, &key)))
+}
+
 /// Returns the connection string with which a development cluster is used when none is given.
 fn development_key(
     manifest: &Manifest,

@@ -2,6 +2,7 @@
 
 mod batch;
 mod merge;
+mod rollback;
 
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
@@ -29,6 +30,9 @@ struct Counts {
 /// # Errors
 /// The hub refuses or cannot be reached, or the file cannot be written.
 pub(crate) async fn export_enrollments(client: &ServiceClient, file: &Path) -> anyhow::Result<u64> {
+    files::check_replaceable(file, "an export of enrollments", |path| {
+        files::starts_with_object(path, &["attestation"])
+    })?;
     let write_error = |error: io::Error| FileError::new("write", file, error);
     let (out, part): (Box<dyn Write + Send>, _) = match files::target(file).map_err(write_error)? {
         Target::Stream => (
@@ -68,6 +72,7 @@ pub(crate) async fn export_enrollments(client: &ServiceClient, file: &Path) -> a
 pub(crate) async fn import_enrollments(
     client: &ServiceClient,
     file: &Path,
+    is_forced: bool,
 ) -> anyhow::Result<(u64, u64)> {
     let mut source = Source::open_enrollments(file)?;
     let mut batch = Batch::default();
@@ -102,6 +107,7 @@ pub(crate) async fn import_enrollments(
             }
             counts.without_keys += u64::from(lacks_keys(enrollment));
             batch.is_group = is_group;
+            batch.is_forced = is_forced;
             batch.bytes += bytes;
             batch.items.push((item.line, given));
         }

@@ -97,6 +97,11 @@ impl Feed {
         }
     }
 
+    /// Returns whether the unprocessed entries are rows of a table.
+    pub(super) fn has_rows(&self) -> bool {
+        self.pending().entries.iter().any(|entry| entry.item.is_row)
+    }
+
     /// Returns the first line number and the body of a request. The body starts by resending unprocessed entries.
     pub(super) fn body(
         self: &Arc<Self>,

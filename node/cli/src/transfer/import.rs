@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
@@ -37,7 +37,7 @@ pub(crate) struct Import {
     /// Whether the user can resume it with `--first-line`.
     is_resumable: bool,
     generations: Generations,
-    is_table: Arc<AtomicBool>,
+    is_forced: bool,
     /// `None` if the user has no choice. Tags are then replaced without a warning.
     tags: Option<Tags>,
 }
@@ -45,9 +45,12 @@ pub(crate) struct Import {
 /// What a line's tags do to the stored ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tags {
-    /// A table's are merged, because it has only some columns. Those of JSON replace, as at IoT Hub.
+    /// [`Tags::Merge`] for CSV, which often has only some of the tags as columns. [`Tags::Replace`] for JSON, as at
+    /// IoT Hub.
     ByFormat,
+    /// The stored tags that the line does not name are kept.
     Merge,
+    /// They are removed.
     Replace,
 }
 
@@ -155,7 +158,7 @@ impl Import {
             client,
             file: PathBuf::from("-"),
             read: source.progress(),
-            is_table: source.is_table(),
+            is_forced: false,
             feed: Arc::new(Feed::new(source, 1)),
             output: Output::Errors(Journal::new(errors, earlier_lines + 1)?),
             imported: Imported::default(),
@@ -176,7 +179,7 @@ impl Import {
             client,
             file: file.to_owned(),
             read: source.progress(),
-            is_table: source.is_table(),
+            is_forced: false,
             feed: Arc::new(Feed::new(source, first_line)),
             is_resumable: matches!(output, Output::Errors(_)),
             output,
@@ -195,6 +198,11 @@ impl Import {
             generations,
             ..self
         }
+    }
+
+    /// Sets whether lines may enable devices and replace credentials.
+    pub(crate) fn with_force(self, is_forced: bool) -> Self {
+        Self { is_forced, ..self }
     }
 
     pub(crate) fn with_tags(mut self, tags: Tags) -> Self {
@@ -279,18 +287,20 @@ impl Import {
 
     async fn attempt(&mut self, bar: Option<&Bar>) -> anyhow::Result<AttemptEnd> {
         let (first, body) = self.feed.body();
-        let keep_generations = self.generations != Generations::New;
-        let request = self.client.start_import(
-            first,
-            keep_generations,
-            self.is_dry_run(),
-            self.tags.map(|tags| match tags {
-                Tags::ByFormat => self.is_table.load(Ordering::Relaxed),
-                Tags::Merge => true,
-                Tags::Replace => false,
-            }),
-            Body::wrap_stream(body),
-        );
+        // The hub is sent JSON, so it cannot tell that the input is a table.
+        let merges_tags = self.tags == Some(Tags::Merge)
+            || (self.tags == Some(Tags::ByFormat) && self.feed.has_rows());
+        let flags = [
+            ("keepGenerations", self.generations != Generations::New),
+            ("mergeTags", merges_tags),
+            ("dryRun", self.is_dry_run()),
+            ("force", self.is_forced),
+        ];
+        let reports_removed_tags = self.tags.is_some() && !merges_tags;
+        let body = Body::wrap_stream(body);
+        let request = self
+            .client
+            .start_import(first, &flags, reports_removed_tags, body);
         let mut response = match request.await {
             Ok(response) => response,
             Err(error) if error.is_transient() => {

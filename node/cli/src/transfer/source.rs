@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use roost::files::{self, FileError};
 use roost_model::text::{Decoder, Documents, Found, IdWarnings, InvalidDocument};
@@ -20,6 +20,8 @@ pub(super) struct Item {
     pub(super) line: u64,
     /// JSON on one line.
     pub(super) document: Result<String, InvalidDocument>,
+    /// Whether it is a row of a table.
+    pub(super) is_row: bool,
 }
 
 /// A summary of the input, available once reading has ended.
@@ -46,7 +48,6 @@ pub(super) enum Piece {
 pub(super) struct Source {
     pieces: mpsc::Receiver<Piece>,
     read: Arc<AtomicU64>,
-    is_table: Arc<AtomicBool>,
 }
 
 impl Source {
@@ -82,9 +83,7 @@ impl Source {
     fn start(input: Box<dyn Read + Send>, documents: Documents, first_line: u64) -> Self {
         let (send, pieces) = mpsc::channel(READ_AHEAD_PIECES);
         let read = Arc::<AtomicU64>::default();
-        let is_table = Arc::<AtomicBool>::default();
         let reader = Reader {
-            is_table: Arc::clone(&is_table),
             documents,
             warnings: IdWarnings::default(),
             first_line,
@@ -92,11 +91,7 @@ impl Source {
             read: Arc::clone(&read),
         };
         tokio::task::spawn_blocking(move || reader.run(input));
-        Self {
-            pieces,
-            read,
-            is_table,
-        }
+        Self { pieces, read }
     }
 
     /// Returns the next devices, or the end. Cancel-safe.
@@ -109,11 +104,6 @@ impl Source {
             })
         };
         self.pieces.recv().await.unwrap_or_else(ended)
-    }
-
-    /// Returns a shared flag that is set, before the first item is returned, if the input is a table.
-    pub(super) fn is_table(&self) -> Arc<AtomicBool> {
-        Arc::clone(&self.is_table)
     }
 
     /// Returns the shared counter of bytes read.
@@ -153,7 +143,6 @@ struct Reader {
     first_line: u64,
     send: mpsc::Sender<Piece>,
     read: Arc<AtomicU64>,
-    is_table: Arc<AtomicBool>,
 }
 
 impl Reader {
@@ -206,15 +195,15 @@ impl Reader {
             .next_found()
             .map_err(|error| self.documents.explain(&error))?
         {
-            let item = match found {
-                Found::Document(document) => Item {
-                    line: document.line,
-                    document: Ok(document.text),
-                },
-                Found::Fault(fault) => Item {
-                    line: fault.line,
-                    document: Err(fault),
-                },
+            let (line, document) = match found {
+                Found::Document(document) => (document.line, Ok(document.text)),
+                Found::Fault(fault) => (fault.line, Err(fault)),
+            };
+            let is_row = self.documents.is_table();
+            let item = Item {
+                line,
+                document,
+                is_row,
             };
             if item.line >= self.first_line {
                 if let Ok(text) = &item.document {
@@ -226,8 +215,6 @@ impl Reader {
         if items.is_empty() {
             return Ok(());
         }
-        self.is_table
-            .store(self.documents.is_table(), Ordering::Relaxed);
         let sent = self.send.blocking_send(Piece::Items(items));
         sent.map_err(|_| "the import has stopped".to_owned())
     }

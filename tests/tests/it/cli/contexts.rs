@@ -138,14 +138,10 @@ async fn options_precede_variables_and_both_precede_the_current_context() {
         ("ROOST_CONTEXT=owner whoami", OWNER),
         ("ROOST_CONTEXT= ROOST_CONNECTION_STRING= whoami", SERVICE),
         ("ROOST_DATA=dev whoami", OWNER),
-        ("ROOST_DATA=dev ROOST_CONTEXT=service whoami", OWNER),
+        (&format!("{variables} whoami --data dev"), OWNER),
         ("ROOST_CONTEXT=service whoami --data dev", OWNER),
         (&format!("ROOST_CONTEXT=service whoami {options}"), OWNER),
         (&format!("{variables} whoami"), OWNER),
-        (
-            &format!("{variables} ROOST_CONTEXT=service whoami"),
-            "not ROOST_CONTEXT",
-        ),
         (
             &format!("{variables} context use service"),
             "use ROOST_CONNECTION_STRING instead",
@@ -156,6 +152,18 @@ async fn options_precede_variables_and_both_precede_the_current_context() {
     }
     for (line, cause) in [
         ("whoami --context service --data dev", "cannot be combined"),
+        (
+            "ROOST_DATA=dev ROOST_CONTEXT=service whoami",
+            "cannot be combined",
+        ),
+        (
+            &format!("{variables} ROOST_CONTEXT=service whoami"),
+            "cannot be combined",
+        ),
+        (
+            "ROOST_CONNECTION_STRING=HostName=other.invalid;SharedAccessKeyName=a;SharedAccessKey=AAAAAAAAAAAAAAAAAAAAAA== whoami --data dev",
+            "for another hub than --data",
+        ),
         (
             &format!("whoami --context service {options}"),
             "cannot be combined",

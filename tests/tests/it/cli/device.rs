@@ -25,7 +25,8 @@ async fn devices_are_created_shown_rekeyed_and_deleted() {
     assert!(listed.contains("\"deviceId\":\"cli-two\""), "{listed}");
 
     let swap = ["device", "regenerate-key", "cli-one", "--key", "swap"];
-    let output = roost(&swap).await;
+    roost(&swap).await;
+    let output = roost(&["device", "show", "cli-one", "--keys"]).await;
     let line = output.lines().find(|line| line.contains("secondary"));
     assert!(
         line.is_some_and(|line| line.ends_with(own.trim())),

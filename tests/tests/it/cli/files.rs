@@ -101,7 +101,7 @@ async fn export_and_import_work_with_pipes_and_symlinks() {
 
     let link = path_in(&folder, "latest");
     let target = path_in(&folder, "today");
-    fs::write(&target, r#"{"id":"old"}"#).unwrap();
+    fs::write(&target, r#"{"id":"old","eTag":"AAAAAAAAAAE="}"#).unwrap();
     symlink("today", &link).unwrap();
     roost(&["export", &link]).await;
     assert!(fs::symlink_metadata(&link).unwrap().is_symlink());

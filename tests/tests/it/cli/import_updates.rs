@@ -33,7 +33,7 @@ async fn a_table_of_new_keys_leaves_a_stolen_device_disabled() {
             json!(["enabled", null]),
         ),
     ] {
-        roost_with_input(&["import", "-"], table.as_bytes()).await;
+        roost_with_input(&["import", "-", "--force"], table.as_bytes()).await;
         let device = get("/devices/table-stolen").await;
         assert_eq!(
             json!([device["status"], device["statusReason"]]),
@@ -70,7 +70,7 @@ async fn a_dry_run_lists_each_change_without_keys_and_changes_nothing() {
     let errors = format!("{file}.errors");
     fs::write(&errors, "earlier").unwrap();
 
-    let output = run(&["import", &file, "--dry-run"], b"").await;
+    let output = run(&["import", &file, "--dry-run", "--force"], b"").await;
     let expected = r#"line 1: update dry-old
   authentication.symmetricKey.primaryKey: changed
   authentication.symmetricKey.secondaryKey: changed
@@ -107,7 +107,7 @@ line 8: fail dry-same
     assert_eq!(fs::read_to_string(&errors).unwrap(), "earlier");
 
     println!("the import fails at the same lines");
-    run(&["import", &file], b"").await;
+    run(&["import", &file, "--force"], b"").await;
     let errors = fs::read_to_string(&errors).unwrap();
     let line = |text| serde_json::from_str::<Value>(text).unwrap()["line"].take();
     assert_eq!(Vec::from_iter(errors.lines().map(line)), [7, 8]);
@@ -133,7 +133,7 @@ async fn a_dry_run_reports_every_line_of_a_long_file() {
 #[tokio::test]
 async fn a_table_of_new_keys_leaves_the_rest_of_an_enrollment() {
     let import = async |text: String| {
-        roost_with_input(&["enrollment", "import", "-"], text.as_bytes()).await
+        roost_with_input(&["enrollment", "import", "-", "--force"], text.as_bytes()).await
     };
     for (path, column, device) in [
         (
@@ -251,4 +251,25 @@ async fn a_table_merges_its_tags_and_an_import_that_replaces_names_those_it_remo
     .await;
     let text = stderr(&["import", "-"], r#"{"id":"retag","tags":{"b":1}}"#).await;
     assert!(text.contains("omits: a, room"), "{text}");
+}
+
+#[tokio::test]
+async fn the_api_merges_the_tags_of_a_table_unless_told_otherwise() {
+    import(&owner(0), &[json!({"id": "api-tags", "tags": {"a": "1"}})]).await;
+    for (query, body, expected) in [
+        ("", "id,b\napi-tags,2", json!({"a": "1", "b": "2"})),
+        ("?mergeTags=false", "id,c\napi-tags,3", json!({"c": "3"})),
+        ("", r#"{"id":"api-tags","tags":{"d":4}}"#, json!({"d": 4})),
+    ] {
+        let request = owner(0).authorized(Method::POST, &format!("/admin/import{query}"));
+        let report = request
+            .body(body)
+            .send()
+            .await
+            .unwrap()
+            .text()
+            .await
+            .unwrap();
+        assert_eq!(get("/twins/api-tags").await["tags"], expected, "{report}");
+    }
 }

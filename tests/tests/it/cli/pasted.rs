@@ -25,17 +25,6 @@ async fn a_pasted_connection_string_is_accepted() {
 }
 
 #[tokio::test]
-async fn a_folder_that_the_variable_overrides_gets_a_warning() {
-    let own = &file().connection_strings.iothubowner;
-    for (options, has_warning) in [(&["--data", "trial"][..], true), (&[], false)] {
-        let mut command = command(&[&["device", "list", "--top", "1"], options].concat());
-        let output = command.env("ROOST_CONNECTION_STRING", own).output();
-        let stderr = String::from_utf8(output.await.unwrap().stderr).unwrap();
-        assert_eq!(stderr.contains("not --data"), has_warning, "{stderr}");
-    }
-}
-
-#[tokio::test]
 async fn a_connection_string_error_is_reported_once() {
     let own = &file().connection_strings.iothubowner;
     let first = own.split(';').next().unwrap();

@@ -15,7 +15,10 @@ async fn a_policy_is_made_used_changed_and_deleted() {
     let create = ["policy", "create", "cli-viewer", "--rights"];
     let output = roost(&[&create[..], &["ServiceConnect"]].concat()).await;
     let first = printed(&output, "primary").to_owned();
-    assert_eq!(roost(&["policy", "show", "cli-viewer"]).await, output);
+    assert_eq!(
+        roost(&["policy", "show", "cli-viewer", "--keys"]).await,
+        output
+    );
     let listed = roost(&["policy", "list"]).await;
     let line = listed.lines().find(|line| line.starts_with("cli-viewer"));
     assert!(line.is_some_and(|line| line.ends_with("ServiceConnect")));

@@ -43,3 +43,45 @@ async fn rows_are_printed_as_a_table_or_as_json() {
     let unknown = ["query", "SELECT * FROM devices", "--via", "127.0.10.99"];
     assert_refused(&unknown, "cannot reach 127.0.10.99").await;
 }
+
+#[tokio::test]
+async fn an_ambiguous_hyphen_is_refused_with_both_spellings() {
+    const SPELLINGS: &str =
+        "write tags.[[zone-2]] for a name with a hyphen, or tags.zone - 2 for a subtraction";
+    let condition = "tags.zone-2 = 7";
+    let query = format!("SELECT * FROM devices WHERE {condition}");
+    let metric = format!("count={query}");
+    let content = json!({"metrics": {"queries": {"count": query}}, "content": {"deviceContent": {"properties.desired.a": 1}}}).to_string();
+    for (command, text) in [
+        ("query", query.as_str()),
+        ("device list --where", condition),
+        ("fleet --where", condition),
+        ("restore hub.backup --where", condition),
+        ("job create cli-hyphen --method reboot --where", condition),
+        (
+            "job create cli-hyphen --method reboot --where * --fail-when",
+            condition,
+        ),
+        (
+            "configuration create cli-hyphen --where * --content",
+            &content,
+        ),
+        ("configuration update cli-hyphen --where", condition),
+        ("configuration update cli-hyphen --metric", &metric),
+    ] {
+        let arguments = Vec::from_iter(command.split(' ').chain([text]));
+        assert_refused(&arguments, SPELLINGS).await;
+    }
+
+    TestDevice::create("cli-hyphen").await;
+    let tags = r#"{"zone-2":7,"zone":9,"line-1":"x"}"#;
+    roost(&["twin", "update", "cli-hyphen", "--tags", tags]).await;
+    for condition in [
+        "tags.[[zone-2]] = 7",
+        "tags.zone - 2 = 7",
+        "tags.line-1 = 'x'",
+    ] {
+        let listed = roost(&["device", "list", "--where", condition]).await;
+        assert!(listed.contains("cli-hyphen"), "{condition}");
+    }
+}

@@ -125,10 +125,29 @@ async fn modules_are_created_changed_and_deleted() {
             .contains("ModuleId=camera")
     );
     refused("module create cli-host camera", "(409)").await;
+    // These are valid both as keys and as thumbprints.
+    let [a, b, c, d] = ["A", "B", "C", "D"].map(|digit| digit.repeat(40));
     for (change, is_replaced) in [
         ("update cli-host --generate-keys", true),
         ("regenerate-key cli-host --key both", true),
         ("regenerate-key cli-host --key secondary", false),
+        (
+            &format!("update cli-host --primary-key {a} --secondary-key {b}"),
+            true,
+        ),
+        (
+            &format!("update cli-host --primary-key {c} --secondary-key {a}"),
+            false,
+        ),
+        (&format!("update cli-host --thumbprint {d}"), true),
+        (
+            &format!("update cli-host --secondary-thumbprint {b}"),
+            false,
+        ),
+        (&format!("update cli-host --thumbprint {c}"), false),
+        ("update cli-host --x509-ca", true),
+        ("update cli-host --x509-ca", false),
+        ("update cli-host --reason serviced", false),
     ] {
         let keys = async || document("module show cli-host camera").await["authentication"].take();
         let before = keys().await;
@@ -156,7 +175,7 @@ async fn consumer_groups_are_created_listed_and_deleted() {
 }
 
 #[tokio::test]
-async fn text_has_no_keys_of_identities_and_no_keys_removes_all() {
+async fn text_has_no_existing_keys_and_no_keys_removes_all() {
     let _guard = POLICIES.lock().await;
     piped("device create cli-no-keys").await;
     piped("module create cli-no-keys m").await;
@@ -172,7 +191,6 @@ async fn text_has_no_keys_of_identities_and_no_keys_removes_all() {
     for (line, key) in [
         ("device show cli-no-keys --json", &device),
         ("module list cli-no-keys --json", &module),
-        ("policy show cli-no-keys", &policy),
         ("policy show cli-no-keys --json", &policy),
     ] {
         assert!(piped(line).await.contains(key), "{line}");
@@ -185,12 +203,24 @@ async fn text_has_no_keys_of_identities_and_no_keys_removes_all() {
     for (line, key) in [
         ("device show cli-no-keys", &device),
         ("module show cli-no-keys m", &module),
+        ("policy show cli-no-keys", &policy),
     ] {
         assert!(!piped(line).await.contains(key), "{line}");
         assert!(
             piped(&format!("{line} --keys")).await.contains(key),
             "{line}"
         );
+    }
+    for (line, key) in [
+        ("device list", &device),
+        ("device update cli-no-keys --reason serviced", &device),
+        ("device regenerate-key cli-no-keys --key primary", &device),
+        ("device regenerate-key cli-no-keys --key swap", &device),
+        ("module list cli-no-keys", &module),
+        ("policy update cli-no-keys --rights RegistryRead", &policy),
+        ("policy rotate-key cli-no-keys primary", &policy),
+    ] {
+        assert!(!piped(line).await.contains(key), "{line}");
     }
     let listed = piped("device list --json --no-keys").await;
     assert!(listed.contains(r#""primaryKey":null"#) && !listed.contains(r#""primaryKey":""#));

@@ -22,7 +22,9 @@ async fn a_file_is_put_listed_fetched_and_deleted() {
         "{stored}"
     );
     assert_refused(&["files", "put", &source, "--as", name], "give --force").await;
-    roost(&["files", "get", name, &copy]).await;
+    std::fs::write(&copy, "a secret").unwrap();
+    assert_refused(&["files", "get", name, &copy], "it exists and is not").await;
+    roost(&["files", "get", name, &copy, "--force"]).await;
     assert!(std::fs::read(&copy).unwrap() == bytes);
 
     roost_with_input(
@@ -75,7 +77,11 @@ async fn a_file_is_put_listed_fetched_and_deleted() {
     );
 
     roost(&["files", "delete", name]).await;
-    assert_refused(&["files", "get", name, &copy], "there is no such file").await;
+    assert_refused(
+        &["files", "get", name, &copy, "--force"],
+        "there is no such file",
+    )
+    .await;
     assert_refused(&["files", "delete", name], "there is no such file").await;
     assert_refused(&["files", "put", "-"], "give --as NAME").await;
     assert_refused(&["files", "get", "../a"], "must not contain the segments").await;

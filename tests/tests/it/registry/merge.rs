@@ -8,10 +8,12 @@ use crate::fixture::owner;
 
 const KEY: &str = "bmV3IGtleSBmb3IgdGhlIGltcG9ydCB0ZXN0cw==";
 
-/// Imports the lines, and returns the hub's report.
+/// Imports the lines by force, and returns the hub's report.
 async fn try_import(hub: &ServiceClient, lines: &[Value]) -> String {
     let body = String::from_iter(lines.iter().map(|line| format!("{line}\n")));
-    let request = hub.authorized(Method::POST, "/admin/import").body(body);
+    let request = hub
+        .authorized(Method::POST, "/admin/import?force=true")
+        .body(body);
     request.send().await.unwrap().text().await.unwrap()
 }
 

@@ -24,13 +24,13 @@ def logins(hub, names, password="secret"):
     return [f"{name}:{digest}" for name in names]
 
 
-def run_import(hub, passwords, acl, *options, fails=False):
+def run_import(hub, passwords, acl, *options, fails=False, force=True):
     """Imports the lines of the files that are not None, and returns all output."""
     for name, lines in [("passwords", passwords), ("acl", acl)]:
         if lines is not None:
             (hub.folder / f"import-{name}").write_text("\n".join(lines) + "\n")
             options += (f"--mosquitto-{name}", hub.folder / f"import-{name}")
-    done = hub.command("import", *options)
+    done = hub.command("import", *options, *["--force"] * force)
     assert (done.returncode != 0) == fails, done
     return done.stdout + done.stderr
 
@@ -67,6 +67,7 @@ def an_import_that_fails_changes_nothing_and_names_the_setting(hub):
     passwords = logins(hub, ["kept", *names], "changed")
     acl += ["topic kept/new", "user unlike-0", "topic x", "user unlike-1", "topic y"]
     count = len(before[0])
+    assert "may have been revoked: kept;" in run_import(hub, passwords, acl, fails=True, force=False)
     with setting(hub, "mqtt", "max_profiles", count):
         for options in [["--dry-run"], []]:
             told = run_import(hub, passwords, acl, *options, fails=True)
@@ -78,7 +79,7 @@ def an_import_that_fails_changes_nothing_and_names_the_setting(hub):
         told = run_import(hub, passwords, acl, fails=True)
         assert f"roost hub set limits.max_identities={identities + 40}" in told, told
         # This caller cannot read the limit, so its import fails after some devices.
-        writer = re.search(r"HostName=\S+", hub.run("policy", "show", "registryReadWrite"))[0]
+        writer = re.search(r"HostName=\S+", hub.run("policy", "show", "registryReadWrite", "--keys"))[0]
         options = ["--profile", "device", "--connection-string", writer, "--ca", hub.ca]
         told = run_import(hub, passwords, None, *options, fails=True)
         assert "nothing was imported: cannot import" in told and "max_identities" in told, told

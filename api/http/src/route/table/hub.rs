@@ -29,7 +29,7 @@ routes! {
     GET    "/admin/export"                             ExportDevices  => transfer::export
         ["excludeKeys"] {extension, audit("export"), bounds(NoBody, Unthrottled, NoGrowth)},
     POST   "/admin/import"                             WriteDevices   => transfer::import
-        ["firstLine" "keepGenerations" "dryRun" "buffer" "mergeTags" "idColumn"]
+        ["firstLine" "keepGenerations" "dryRun" "buffer" "mergeTags" "idColumn" "force"]
         {extension, audit("import"), bounds(Streamed, PerItem, Identities)},
     GET    "/admin/backup/hub"                         ManageHub      => backup::hub
         {extension, at_standby, audit("back up settings"), bounds(NoBody, Unthrottled, NoGrowth)},

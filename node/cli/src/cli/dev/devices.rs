@@ -61,7 +61,7 @@ async fn import(path: &Path, text: String, manifest: &Manifest) -> anyhow::Resul
     let client = owner::client(manifest)?;
     // Write no error file: the error below lists the causes, and the folder may be read-only.
     let import = Import::from_lines(client, text.into_bytes(), path, Path::new("/dev/null"))?;
-    let imported = import.run().await?;
+    let imported = import.with_force(true).run().await?;
     let failed = imported.failed + imported.unlisted;
     let total = imported.total;
     ensure!(

@@ -130,6 +130,25 @@ impl CredentialChangeArgs {
     }
 }
 
+/// Returns whether the `authentication` field `new` accepts none of the credentials in `old`. Null keeps them all.
+pub(super) fn replaces_all(new: &Value, old: &Value) -> bool {
+    let credentials = |authentication: &Value| {
+        let pairs = ["symmetricKey", "x509Thumbprint"].map(|pair| authentication[pair].as_object());
+        let texts = pairs.into_iter().flatten().flat_map(|pair| pair.values());
+        let kind = authentication["type"]
+            .as_str()
+            .filter(|kind| *kind == "certificateAuthority");
+        Vec::from_iter(
+            texts
+                .filter_map(Value::as_str)
+                .chain(kind)
+                .map(str::to_ascii_uppercase),
+        )
+    };
+    let kept = credentials(new);
+    !new.is_null() && !credentials(old).iter().any(|old| kept.contains(old))
+}
+
 impl CredentialChange {
     pub(in crate::cli) fn is_empty(&self) -> bool {
         matches!(self, Self::Keep)

@@ -3,6 +3,7 @@
 use anyhow::anyhow;
 use clap::Args;
 use roost::output::{Table, json, out, outln};
+use roost_http::AmbiguousQuery;
 use roost_model::query::{Query, QueryText};
 
 use crate::cli::input;
@@ -73,9 +74,7 @@ impl ListArgs {
         condition: &str,
     ) -> anyhow::Result<Vec<Device>> {
         let query = query(if self.json { "*" } else { TABLE_FIELDS }, condition)?;
-        for warning in QueryText::Query(&query).warnings() {
-            input::warn(&warning);
-        }
+        AmbiguousQuery::check(QueryText::Query(&query))?;
         let top = usize::from(self.top);
         let mut twins = Vec::new();
         let mut continuation = None::<String>;

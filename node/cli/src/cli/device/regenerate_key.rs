@@ -61,7 +61,14 @@ impl RegenerateKeyArgs {
         }
         let paint = Paint::stdout();
         outln!("{} {}", paint.good("regenerated"), paint.name(&identity));
-        for (label, field) in [("primary", "primaryKey"), ("secondary", "secondaryKey")] {
+        let both = [("primary", "primaryKey"), ("secondary", "secondaryKey")];
+        let new_keys = match self.key {
+            KeySelection::Primary => &both[..1],
+            KeySelection::Secondary => &both[1..],
+            KeySelection::Both => &both,
+            KeySelection::Swap => &[],
+        };
+        for &(label, field) in new_keys {
             let Some(key) = keys.get(field).and_then(Value::as_str) else {
                 bail!("the hub's response lacks {field}");
             };
@@ -85,7 +92,7 @@ pub(super) async fn regenerate_module_keys(
 ) -> anyhow::Result<()> {
     let replace = async {
         for module in client.modules(device).await? {
-            if module.document["authentication"]["type"] == "sas" {
+            if module.authentication() == "sas" {
                 let identity = Identity::module(device.clone(), module.text("moduleId").parse()?);
                 client
                     .regenerate_keys(&identity, KeySelection::Both.policy())
@@ -99,7 +106,7 @@ pub(super) async fn regenerate_module_keys(
         anyhow::Ok(())
     };
     replace.await.with_context(|| {
-        format!("the old keys of {device}'s modules may still work; run the command again")
+        format!("the old keys of {device}'s modules may still work; `roost module update --generate-keys` replaces them")
     })
 }
 

@@ -7,12 +7,14 @@ use roost_model::{DeviceId, Identity};
 use serde_json::{Value, json};
 
 use super::create::scope_of;
-use super::credentials::{CredentialChange, CredentialChangeArgs};
+use super::credentials::{CredentialChangeArgs, replaces_all};
 use super::regenerate_key::regenerate_module_keys;
 use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
 
 /// Change the status, credentials or parent of devices; all other fields stay
+///
+/// If none of a device's old credentials remains valid, its modules get new keys too.
 #[derive(Debug, Args)]
 pub(super) struct UpdateArgs {
     /// The devices
@@ -78,6 +80,7 @@ impl UpdateArgs {
                 .identity(&identity)
                 .await
                 .with_context(error_context)?;
+            let before = device.document["authentication"].clone();
             self.apply(&mut device.document, parent_scope.as_ref());
             credentials
                 .apply(&mut device.document)
@@ -91,7 +94,7 @@ impl UpdateArgs {
             } else {
                 outln!("{} {}", paint.good("updated"), paint.name(id));
             }
-            if matches!(credentials, CredentialChange::GenerateKeys) {
+            if replaces_all(&device.document["authentication"], &before) {
                 regenerate_module_keys(&client, id).await?;
             }
         }

@@ -131,7 +131,7 @@ impl CreateArgs {
             bail!("{}", one_line(&error.error_status));
         }
         let mut created: EnrollmentDocument = client.get(&[path, id], &[]).await?.json().await?;
-        let attestation = super::attestation(&client, path, id).await?;
+        let attestation = client.attestation(path, id).await?;
         let key = attestation
             .symmetric_key
             .as_ref()

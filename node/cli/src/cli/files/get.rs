@@ -28,10 +28,13 @@ pub(super) struct GetArgs {
     /// The file's name, as `roost files list` prints it
     name: FileName,
 
-    /// Output file, overwritten if it exists; `-` is standard output. Defaults to the last component of NAME, and then
-    /// fails if that file exists
+    /// Output file; `-` is standard output [default: the last component of NAME]
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
+
+    /// Replace any existing file. Otherwise only a FILE with the same name as NAME's last component is replaced
+    #[arg(long)]
+    force: bool,
 
     #[command(flatten)]
     target: TargetArgs,
@@ -41,7 +44,7 @@ impl GetArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let name = &self.name;
-        let path = destination(&self.name, self.file)?;
+        let path = destination(&self.name, self.file, self.force)?;
         let cannot_write = |error: io::Error| FileError::new("write", &path, error);
         let target = files::target(&path).map_err(cannot_write)?;
         let response = client.read_file(name, None).await;
@@ -67,15 +70,23 @@ impl GetArgs {
     }
 }
 
-fn destination(name: &FileName, explicit_path: Option<PathBuf>) -> anyhow::Result<PathBuf> {
+fn destination(
+    name: &FileName,
+    explicit_path: Option<PathBuf>,
+    force: bool,
+) -> anyhow::Result<PathBuf> {
+    let last = name.as_str().rsplit('/').find(|part| !part.is_empty());
+    let last = last.unwrap_or_default();
     if let Some(path) = explicit_path {
+        files::check_replaceable(&path, &format!("named {last}"), |path| {
+            force || path.ends_with(last)
+        })?;
         return Ok(path);
     }
-    let last = name.as_str().rsplit('/').find(|part| !part.is_empty());
-    let path = Path::new(".").join(last.unwrap_or_default());
-    if path.symlink_metadata().is_ok() {
+    let path = Path::new(".").join(last);
+    if !force && path.symlink_metadata().is_ok() {
         bail!(
-            "{} exists: pass it as the FILE argument to replace it, or choose another file",
+            "{} exists: give --force to replace it, or choose another file",
             path.display()
         );
     }

@@ -36,6 +36,7 @@ pub(super) async fn import(
     file: &Path,
     profile_name: &str,
     is_dry_run: bool,
+    is_forced: bool,
 ) -> anyhow::Result<()> {
     let profile = profile::read(client, profile_name)
         .await
@@ -46,6 +47,9 @@ pub(super) async fn import(
     })?;
     let registry = Registry::read(client).await?;
     registry.check_identities(&users)?;
+    if !is_forced {
+        registry.check_passwords(&users)?;
+    }
     registry.warn_of_absent(&users, |profile, has_password| {
         registry.is_imported(profile) || (profile == profile_name && has_password)
     });
@@ -64,6 +68,7 @@ pub(super) async fn import_with_acl(
     password_file: Option<&Path>,
     acl_file: &Path,
     is_dry_run: bool,
+    is_forced: bool,
 ) -> anyhow::Result<()> {
     let mut users = match password_file {
         Some(file) => read_passwords(file, |_| Ok(()))?,
@@ -85,6 +90,9 @@ pub(super) async fn import_with_acl(
 
     let registry = Registry::read(client).await?;
     registry.check_identities(&users)?;
+    if !is_forced {
+        registry.check_passwords(&users)?;
+    }
     registry.warn_of_absent(&users, |profile, has_password| {
         // Patterns also apply to users that the given files need not name.
         let is_common = common.is_some() && registry.profiles.get(profile) == common.as_ref();
@@ -221,7 +229,8 @@ async fn preview(
             lines.push(document.to_string());
         }
         let lines = lines.join("\n").into_bytes();
-        let import = Import::dry_run_of_lines(client.clone(), lines, file, preview);
+        let import =
+            Import::dry_run_of_lines(client.clone(), lines, file, preview).with_force(true);
         let imported = import.run().await?;
         imported.dry_run.unwrap_or_default().report()?;
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use clap::{ArgGroup, Args};
 use roost::files;
+use roost_http::AmbiguousQuery;
 use roost_model::Timestamp;
 use roost_model::text::is_blank;
 use serde::Serialize;
@@ -191,6 +192,7 @@ impl CreateArgs {
             );
             abort["failedPercent"] = percent.into();
         }
+        AmbiguousQuery::check_body(&json!({"rollout": rollout}))?;
         Ok(Some(rollout).filter(Value::is_object))
     }
 }

@@ -56,7 +56,7 @@ impl DeviceCertArgs {
         let folder = self.out.as_deref();
         let folder = folder.unwrap_or_else(|| self.authority.folder());
         // A module's name is `device/module`, and a file name cannot contain the slash.
-        print_files(&issued.write(folder, &common_name.replace('/', "-"))?);
+        print_files(&issued.write_for_subject(folder, &common_name.replace('/', "-"))?);
         if self.self_signed {
             thumbprint::print(&issued.thumbprints()?);
         }

@@ -5,7 +5,7 @@ use clap::Args;
 use roost_admin::PolicyRequest;
 use roost_model::{Permissions, Role};
 
-use super::{list, print, put};
+use super::{BOTH_KEYS, list, print, put};
 use crate::service::{ServiceClient, TargetArgs};
 
 /// Create a policy; the hub generates its keys
@@ -68,7 +68,8 @@ impl Rights {
             roles: (!roles.is_empty()).then_some(roles),
             ..PolicyRequest::default()
         };
-        print(&client, &put(&client, &self.name, request).await?);
+        let keys = if must_exist { &[] } else { BOTH_KEYS };
+        print(&client, &put(&client, &self.name, request).await?, keys);
         Ok(())
     }
 }

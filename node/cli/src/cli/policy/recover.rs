@@ -23,7 +23,7 @@ pub(super) struct RecoverArgs {
     #[arg(long, conflicts_with = "hub")]
     cluster: bool,
 
-    /// Also reset all `access` settings of the hub, such as an IP filter that excludes everyone
+    /// Also reset the hub's IP filter, `access.service_policies` and `access.token_clock_skew_seconds`
     #[arg(long, conflicts_with = "cluster")]
     reset_access: bool,
 }
@@ -33,7 +33,9 @@ impl RecoverArgs {
         let config = NodeConfig::load(&self.config)?;
         if self.reset_access {
             reset_access(&config.storage.dir, self.hub.clone())?;
-            eprintln!("All access settings have their defaults again.");
+            eprintln!(
+                "The IP filter, the allowed policies and the clock skew of tokens have their defaults again."
+            );
         }
         let request = if self.cluster {
             KeyRequest::cluster_key()

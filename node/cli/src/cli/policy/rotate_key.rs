@@ -44,7 +44,7 @@ impl RotateKeyArgs {
         let path = ["admin", "policies", &self.name, "keys", key, "regenerate"];
         let response = client.send_bytes(Method::POST, &path, Vec::new()).await?;
         let policy: PolicyDocument = response.json().await?;
-        print(&client, &policy);
+        print(&client, &policy, &[self.key]);
         Ok(())
     }
 }

@@ -33,7 +33,7 @@ use crate::service::{ServiceClient, TargetArgs};
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("selection").multiple(true).conflicts_with_all(["config", "cluster"])))]
 pub(super) struct UndoArgs {
-    /// Restore this device into the running hub, with its keys and status; may be repeated
+    /// Restore this device into the running hub, even if it was deleted; may be repeated
     #[arg(long, value_name = "ID", groups = ["what", "selection"])]
     pub(super) device: Vec<DeviceId>,
 
@@ -46,7 +46,12 @@ pub(super) struct UndoArgs {
     missing: bool,
 
     /// Restore only this part of the selected devices
-    #[arg(long, value_name = "PART", group = "selection", conflicts_with_all = ["missing", "force"])]
+    #[arg(
+        long,
+        value_name = "PART",
+        group = "selection",
+        conflicts_with = "missing"
+    )]
     only: Option<Part>,
 
     /// Restore this file into the running hub; may be repeated
@@ -144,7 +149,7 @@ impl UndoArgs {
         };
         Policy {
             scope,
-            force: self.force || scope == Scope::Everything,
+            force: self.force && scope != Scope::Twins,
             is_dry_run: self.dry_run,
         }
     }

@@ -7,10 +7,13 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reqwest::Method;
-use roost_admin::provisioning::{BulkEnrollmentError, BulkEnrollmentResult, Enrollment};
+use roost_admin::provisioning::{
+    Attestation, BulkEnrollmentError, BulkEnrollmentResult, Enrollment,
+};
 use roost_model::ErrorCode;
 
 use super::merge::Given;
+use super::rollback::rollback;
 use crate::service::{
     EnrollmentDocument, ServiceClient, ServiceError, bulk_operation, enrollments_path,
 };
@@ -28,6 +31,8 @@ const CONCURRENT_READS: usize = 16;
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     pub(super) is_group: bool,
+    /// Whether it may enable enrollments and replace their credentials.
+    pub(super) is_forced: bool,
     /// The enrollments with their line numbers.
     pub(super) items: Vec<(u64, Given)>,
     pub(super) bytes: usize,
@@ -65,7 +70,7 @@ impl Batch {
         Ok(failures.into_iter().map(describe).collect())
     }
 
-    /// Merges the enrollments that were refused as conflicts. One that does not exist keeps its error.
+    /// Merges the enrollments that were refused as conflicts. One that does not exist, or must not be merged, keeps its error.
     async fn update(
         &self,
         client: &ServiceClient,
@@ -101,7 +106,7 @@ impl Batch {
     async fn merge(
         &self,
         client: &ServiceClient,
-        failure: Failure,
+        mut failure: Failure,
     ) -> Result<(Failure, Option<EnrollmentDocument>), ServiceError> {
         let (_, given) = &self.items[failure.0];
         let id = id_of(&given.enrollment).unwrap_or_default();
@@ -109,14 +114,24 @@ impl Batch {
         let mut attempts = 1;
         loop {
             let read = async {
-                client
-                    .get(&path, &[])
-                    .await?
-                    .json::<EnrollmentDocument>()
-                    .await
+                let stored: EnrollmentDocument = client.get(&path, &[]).await?.json().await?;
+                let credentials = if self.is_forced || given.enrollment.attestation.is_none() {
+                    Attestation::default()
+                } else {
+                    client.attestation(path[0], id).await?
+                };
+                Ok::<_, ServiceError>((stored, credentials))
             };
             match read.await {
-                Ok(stored) => return Ok((failure, Some(given.merged_with(stored)))),
+                Ok((stored, credentials)) => {
+                    let cause = rollback(&given.enrollment, &stored.enrollment, &credentials);
+                    let Some(cause) = cause.filter(|_| !self.is_forced) else {
+                        return Ok((failure, Some(given.merged_with(stored))));
+                    };
+                    failure.1.error_status =
+                        format!("{cause}; if that is intended, import with --force");
+                    return Ok((failure, None));
+                }
                 Err(error) if error.is(ErrorCode::EnrollmentNotFound) => {
                     return Ok((failure, None));
                 }

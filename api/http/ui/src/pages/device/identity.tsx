@@ -163,10 +163,42 @@ export async function newDeviceEditor(): Promise<EditorProps> {
   };
 }
 
+async function regenerateKeys(policyKey: string | undefined, id: string, moduleId?: string): Promise<void> {
+  const body = { policyKey, devices: [{ id, moduleId }] };
+  const { errors } = await api<BulkRegenerateKeyResult>("/devices/keys/regenerate", { body });
+  if (errors[0]) throw new Failure(errors[0].errorStatus);
+}
+
+/** Replaces the keys of a device's modules, because whoever had the device's credential could read or create them. */
+async function regenerateModuleKeys(id: string): Promise<void> {
+  try {
+    for (const { moduleId, authentication } of await api<Module[]>(`/devices/${encode(id)}/modules`)) {
+      if (authentication.type === "sas") await regenerateKeys("both", id, moduleId);
+    }
+  } catch (failure) {
+    throw new Failure(`The device is changed, but its modules may keep their keys. ${(failure as Failure).message}`);
+  }
+}
+
+/** Returns whether the form leaves none of the device's credentials valid. */
+async function replacesCredentials(values: Fields, { deviceId, authentication }: Device): Promise<boolean> {
+  if (values.credential !== authentication.type) return true;
+  const { symmetricKey, x509Thumbprint } = authenticationIn(values);
+  const normalized = (pair?: object | null): string[] =>
+    Object.values(pair ?? {}).flatMap((text?: string) => (text ? [text.replace(/[\s:]/g, "").toUpperCase()] : []));
+  const given = normalized(symmetricKey ?? x509Thumbprint);
+  if (!given.length) return false;
+  const headers = { "roost-show-keys": "true" };
+  const old = symmetricKey
+    ? (await api<Device>(`/devices/${encode(deviceId)}`, { headers })).authentication.symmetricKey
+    : authentication.x509Thumbprint;
+  return !normalized(old).some((credential) => given.includes(credential));
+}
+
 export const deviceEditor = (device: Device): EditorProps => ({
   submit: "Save",
   done: "The device is saved",
-  intro: "Connections that use a replaced credential are closed.",
+  intro: "Connections that use a replaced credential are closed. If none remains, the modules get new keys too.",
   initial: {
     ...credentialValues(device),
     status: device.status,
@@ -188,7 +220,11 @@ export const deviceEditor = (device: Device): EditorProps => ({
       parent: values.parent?.trim(),
       "no-parent": !values.parent?.trim() && Boolean(parentOf(device)),
     }),
-  run: async (values) => updateDevice(device, await changesIn(values, device)),
+  run: async (values) => {
+    const isReplaced = await replacesCredentials(values, device);
+    await updateDevice(device, await changesIn(values, device));
+    if (isReplaced) await regenerateModuleKeys(device.deviceId);
+  },
 });
 
 export const newModuleEditor = ({ id, path }: Subject): EditorProps => ({
@@ -226,12 +262,12 @@ export const keysEditor = ({ id, module }: Subject): EditorProps => ({
       name: "key",
       label: "Key",
       choices: { secondary: "Secondary", primary: "Primary", both: "Both", swap: "Swap the two" },
+      hint: !module && "“Both” also replaces the keys of the device's modules",
     },
   ],
   command: ({ key }) => roost("device regenerate-key", [id], { module, key }),
   run: async ({ key }) => {
-    const body = { policyKey: key, devices: [{ id, moduleId: module }] };
-    const { errors } = await api<BulkRegenerateKeyResult>("/devices/keys/regenerate", { body });
-    if (errors[0]) throw new Failure(errors[0].errorStatus);
+    await regenerateKeys(key, id, module);
+    if (key === "both" && !module) await regenerateModuleKeys(id);
   },
 });

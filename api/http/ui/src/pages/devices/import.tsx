@@ -20,6 +20,7 @@ const LARGEST_REQUEST_MIB = 16;
 const LARGEST_FILE_MIB = 100;
 const CHARACTERS_PER_PART = 2 ** 21;
 const SHOWN_ERRORS = 20;
+const FORCE_LABEL = "Enable devices and replace credentials";
 
 interface Outcome {
   succeeded: number;
@@ -48,7 +49,10 @@ function isDocument(line: string): boolean {
 
 /** Replaces the hub's advice for the command line. */
 const forForm = (message: string): string =>
-  message.replace(/convert it with `iconv.*/, "choose its encoding").replace("with --id-column", "as the id column");
+  message
+    .replace(/convert it with `iconv.*/, "choose its encoding")
+    .replace("with --id-column", "as the id column")
+    .replace(/import with --force.*/, `select “${FORCE_LABEL}”`);
 
 async function read({ encoding }: Fields, { file }: Files): Promise<Blob> {
   if (!file?.size) throw new FieldError("file", "The file is empty");
@@ -71,10 +75,10 @@ async function split(file: Blob): Promise<Part[]> {
   return parts;
 }
 
-async function upload(file: Blob, { mergeTags, idColumn }: Fields, isDryRun: boolean): Promise<Outcome> {
+async function upload(file: Blob, { mergeTags, idColumn, force }: Fields, isDryRun: boolean): Promise<Outcome> {
   const outcome: Outcome = { succeeded: 0, failed: 0, reports: [], warnings: [], removedTags: [] };
-  const options = new URLSearchParams({ dryRun: String(isDryRun) });
-  if (mergeTags) options.set("mergeTags", "true");
+  const options = new URLSearchParams({ dryRun: String(isDryRun), mergeTags: String(Boolean(mergeTags)) });
+  if (force) options.set("force", "true");
   if (idColumn) options.set("idColumn", idColumn);
   for (const { body, firstLine } of await split(file)) {
     let done = firstLine - 1;
@@ -141,8 +145,8 @@ const report = ({ succeeded, failed, reports: errors, warnings, removedTags, int
   </>
 );
 
-function command({ file = "", encoding, mergeTags, idColumn }: Fields): string {
-  const options = { [mergeTags ? "merge-tags" : "replace-tags"]: true, "id-column": idColumn };
+function command({ file = "", encoding, mergeTags, idColumn, force }: Fields): string {
+  const options = { [mergeTags ? "merge-tags" : "replace-tags"]: true, "id-column": idColumn, force: Boolean(force) };
   const line = roost("import", [encoding ? "-" : file], options);
   return encoding ? `iconv -f ${encoding} -t UTF-8 < ${shellWord(file)} | ${line}` : line;
 }
@@ -171,6 +175,7 @@ export function importEditor(): EditorProps {
         half: true,
       },
       { name: "mergeTags", label: "Merge tags", type: "checkbox", hint: "Keeps the tags that a line does not name" },
+      { name: "force", label: FORCE_LABEL, type: "checkbox", hint: "With an old file, this undoes revocations" },
     ],
     command,
     dryRun: async (values, files) => {

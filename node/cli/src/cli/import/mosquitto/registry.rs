@@ -105,6 +105,25 @@ impl Registry {
         Ok(())
     }
 
+    /// Fails if one of `users` is known to have other passwords at the hub, because that of the file may have been revoked.
+    pub(super) fn check_passwords(&self, users: &[User]) -> anyhow::Result<()> {
+        let changed = Vec::from_iter(users.iter().filter_map(|user| {
+            let (device, hash) = (self.device(&user.device)?, user.hash.as_ref()?.to_string());
+            let known = [
+                &device.mqtt.primary_password_hash,
+                &device.mqtt.secondary_password_hash,
+            ];
+            (device.mqtt.has_password() && !known.contains(&&Some(hash))).then_some(device)
+        }));
+        anyhow::ensure!(
+            changed.is_empty(),
+            "nothing was imported: these devices have other passwords, and those of the file may have been revoked: {}; \
+             if that is intended, import with --force",
+            list(&changed)
+        );
+        Ok(())
+    }
+
     /// Returns whether the hub's devices could be read.
     pub(super) fn has_devices(&self) -> bool {
         self.devices.is_some()
@@ -175,18 +194,19 @@ impl Registry {
 }
 
 fn warn(problem: &str, devices: Vec<&Device>) {
-    if devices.is_empty() {
-        return;
+    if !devices.is_empty() {
+        let ids = list(&devices);
+        eprintln!("warning: {problem}: {ids}; `roost device disable ID` locks a device out");
     }
+}
+
+fn list(devices: &[&Device]) -> String {
     let listed = devices.iter().take(MAX_LISTED);
     let mut ids = Vec::from_iter(listed.map(|device| device.id.as_str())).join(", ");
     if devices.len() > MAX_LISTED {
         ids = format!("{ids} and {} more", devices.len() - MAX_LISTED);
     }
-    eprintln!(
-        "warning: {problem}: {}; `roost device disable ID` locks a device out",
-        one_line(&ids)
-    );
+    one_line(&ids).into_owned()
 }
 
 /// Returns all devices and modules, or `None` if the caller may not export them.

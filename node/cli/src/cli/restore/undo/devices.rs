@@ -9,9 +9,9 @@ use roost::output::{Paint, outln};
 use serde_json::Value;
 
 use super::gateways::{Gateways, has_other_generation, was_created_again};
-use super::plan::{Change, Policy, Scope, Step, overwrite, plan};
+use super::plan::{Change, Policy, Scope, Step, credentials_match, overwrite_without_access, plan};
 use super::registry::Registry;
-use super::saved::{Saved, SavedDevice};
+use super::saved::Saved;
 use crate::service::ServiceClient;
 use crate::style;
 use crate::transfer::{Generations, Import};
@@ -39,6 +39,8 @@ struct Totals {
     generations_refusal: Option<&'static str>,
     /// The identities that `--device` found missing. They are not announced as creations.
     missing: u64,
+    /// The identities that `--device` has written.
+    overwritten: Vec<String>,
 }
 
 /// Restores the saved devices. `warnings` is the number that the command has printed already.
@@ -53,7 +55,7 @@ pub(super) async fn restore(
         ..Totals::default()
     };
     if policy.scope == Scope::Everything && !policy.is_dry_run {
-        overwrite_all(client, saved, &mut totals).await?;
+        overwrite_all(client, saved, policy.force, &mut totals).await?;
     } else {
         let registry = Registry::fetch(client, saved).await?;
         run_steps(client, saved, policy, registry, &mut totals).await?;
@@ -67,12 +69,14 @@ pub(super) async fn restore(
 async fn overwrite_all(
     client: &ServiceClient,
     saved: &Saved,
+    force: bool,
     totals: &mut Totals,
 ) -> anyhow::Result<()> {
     let mut batch = Batch::new()?;
     let mut gateways = Gateways::new(client);
     for (id, device) in &saved.devices {
         let mut is_new_gateway = false;
+        let mut has_new_credentials = false;
         for mut line in device.lines(id)? {
             let mut path = vec!["devices", id.as_str()];
             if let Some(module) = line["moduleId"].as_str() {
@@ -82,18 +86,28 @@ async fn overwrite_all(
                 Ok(response) => response.json::<Value>().await,
                 Err(error) => Err(error),
             };
-            match &current {
+            match current {
+                Err(error) if error.is_not_found() && has_new_credentials => {
+                    totals.announce(&Change::revoked_module(&line));
+                    continue;
+                }
                 Err(error) if error.is_not_found() => totals.missing += 1,
-                Ok(module) if is_new_gateway && has_other_generation(&line, module) => {
+                Err(_) if force => {}
+                Err(error) => return Err(error).context("nothing was restored"),
+                Ok(module) if is_new_gateway && has_other_generation(&line, &module) => {
                     totals.announce(&Change::replace(&line));
                     gateways.delete_module(&line).await?;
                 }
+                Ok(current) if force => is_new_gateway |= was_created_again(&line, &current),
                 Ok(current) => {
-                    is_new_gateway |= was_created_again(&line, current);
-                    totals.announce(&overwrite(&line, Some(current)));
+                    has_new_credentials |=
+                        line["moduleId"].is_null() && !credentials_match(&line, &current);
+                    let mut change = overwrite_without_access(&line, &current);
+                    line = change.line.take().unwrap_or_default();
+                    totals.announce(&change);
                 }
-                Err(_) => totals.announce(&overwrite(&line, None)),
             }
+            totals.overwritten.push(Change::new(&line).name);
             gateways.update_scopes(&mut line).await;
             batch.push(&line)?;
         }
@@ -108,7 +122,6 @@ async fn run_steps(
     mut registry: Registry,
     totals: &mut Totals,
 ) -> anyhow::Result<()> {
-    let may_create = policy.force || policy.scope == Scope::Missing;
     let mut is_stale = false;
     let mut gateways = Gateways::new(client);
     for step in [Step::Devices, Step::Modules, Step::Finish] {
@@ -136,7 +149,7 @@ async fn run_steps(
         }
         if !batch.is_empty {
             batch.import(client, totals).await?;
-            is_stale = may_create;
+            is_stale = policy.may_create();
         }
     }
     Ok(())
@@ -168,7 +181,9 @@ impl Batch {
         } else {
             Generations::New
         };
+        // The lines already leave out what needs `--force`.
         let imported = import
+            .with_force(true)
             .with_generations(generations)
             .run()
             .await
@@ -233,8 +248,7 @@ impl Totals {
         if policy.is_dry_run {
             outln!("{summary}; this dry run changed nothing");
         } else if policy.scope == Scope::Everything {
-            let names = Vec::from_iter(saved.devices.values().flat_map(SavedDevice::names));
-            outln!("{restored} {}", names.join(", "));
+            outln!("{restored} {}", self.overwritten.join(", "));
         } else {
             outln!("{restored}; {summary}");
         }

@@ -1,5 +1,6 @@
 //! Checks that a partial restore writes into the hub that the backup was taken of.
 
+use anyhow::ensure;
 use roost::output::{Paint, outln};
 use roost_cluster::HubRecord;
 use roost_model::lineage::{HubLineage, Relation};
@@ -21,11 +22,11 @@ impl UndoArgs {
         Ok(())
     }
 
-    /// Warns if the target is not the hub of `backup`, and on a terminal asks whether to go on. Does so only once.
+    /// Warns if the target is not the hub of `backup`, and goes on only if the user confirms that. Does so only once.
     /// Returns whether it has warned.
     ///
     /// # Errors
-    /// The hub is unavailable, or the user declines.
+    /// The hub is unavailable, or the user has not confirmed.
     pub(super) async fn confirm_hub(
         &self,
         client: &ServiceClient,
@@ -54,6 +55,10 @@ impl UndoArgs {
                 Paint::stdout().bad("warning")
             );
             if !self.dry_run && relation != Relation::Descendant {
+                ensure!(
+                    self.force || !self.confirm.is_unattended(),
+                    "the backup is of another hub, {source}; --yes restores it into {target} all the same"
+                );
                 let question = format!("Restore data of another hub, {source}, into {target}?");
                 self.confirm.ask(&question)?;
             }

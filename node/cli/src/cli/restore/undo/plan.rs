@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::gateways::{has_other_generation, was_created_again};
 
 const UNFINISHED: &str = "roost restore has not finished";
-const ENABLED: &str = "is disabled, and the restore enables it, as in the backup";
-const OLD_CREDENTIALS: &str = "has new credentials, and the restore makes the old ones valid again";
+const STAYS_DISABLED: &str = "stays disabled; --force enables it";
+const KEEPS_CREDENTIALS: &str = "keeps its new credentials; --force restores the old ones";
 
 /// The fields copied from the current identity into every update: its ids, the ETags that make the update conditional,
 /// and fields that the hub would reset if they were omitted.
@@ -34,6 +34,13 @@ pub(super) struct Policy {
     /// Whether to also restore replaced credentials, and disabled or deleted devices.
     pub(super) force: bool,
     pub(super) is_dry_run: bool,
+}
+
+impl Policy {
+    /// Returns whether deleted devices and modules are restored.
+    pub(super) fn may_create(self) -> bool {
+        self.force || matches!(self.scope, Scope::Missing | Scope::Everything)
+    }
 }
 
 /// The data to restore.
@@ -81,7 +88,7 @@ pub(super) fn plan(step: Step, policy: Policy, saved: &[Value], current: &[Value
             .iter()
             .find(|candidate| candidate["moduleId"] == line["moduleId"])
     };
-    let may_create = policy.force || policy.scope == Scope::Missing;
+    let may_create = policy.may_create();
     let Some(existing) = find(device) else {
         return match step {
             Step::Devices if may_create => vec![create_device(device, !modules.is_empty())],
@@ -104,10 +111,7 @@ pub(super) fn plan(step: Step, policy: Policy, saved: &[Value], current: &[Value
         Some(in_hub) => update(policy, module, in_hub),
         None if !may_create => Change::deleted(module),
         None if policy.force || credentials_match(device, existing) => Change::create(module),
-        None => Change::skip(
-            module,
-            "stays deleted, because its device has new credentials; --force restores it",
-        ),
+        None => Change::revoked_module(module),
     };
     match step {
         Step::Devices if is_unfinished && login_matches(device, existing) => Vec::new(),
@@ -138,33 +142,31 @@ pub(super) fn plan(step: Step, policy: Policy, saved: &[Value], current: &[Value
     }
 }
 
-/// Returns only the warnings for overwriting an identity. `current` is its registry document, if that could be read.
-pub(super) fn overwrite(saved: &Value, current: Option<&Value>) -> Change {
-    let Some(current) = current else {
-        return Change::skip(
-            saved,
-            "may be disabled or have new credentials, and is overwritten",
-        );
-    };
+/// Returns the change that overwrites an existing identity, except for what could undo a revocation: it gets neither
+/// the saved credentials nor the status `enabled`. `current` is its registry document.
+pub(super) fn overwrite_without_access(saved: &Value, current: &Value) -> Change {
     let mut change = Change::new(saved);
-    if current["status"] == "disabled" && saved["status"] == "enabled" {
-        change.warnings.push(ENABLED);
+    let mut line = saved.clone();
+    line["importMode"] = "update".into();
+    let mut omitted = vec!["authentication", "mqtt"];
+    if saved["status"] == "enabled" && current["moduleId"].is_null() {
+        omitted.push("status");
+        if current["status"] == "disabled" {
+            omitted.push("statusReason");
+            change.warnings.push(STAYS_DISABLED);
+        }
     }
-    let authentication = &current["authentication"];
-    let hides_keys =
-        authentication["type"] == "sas" && authentication["symmetricKey"]["primaryKey"].is_null();
-    if hides_keys {
+    if !credentials_match(saved, current) {
+        change.warnings.push(KEEPS_CREDENTIALS);
+    } else if !saved["mqtt"].is_null() {
         change
             .warnings
-            .push("gets the keys of the backup, even if they were replaced");
-    } else if !credentials_match(saved, current) {
-        change.warnings.push(OLD_CREDENTIALS);
+            .push("keeps its current MQTT login; --force restores that of the backup");
     }
-    if !saved["mqtt"].is_null() {
-        change
-            .warnings
-            .push("gets the MQTT login of the backup, even if it was replaced");
+    if let Some(fields) = line.as_object_mut() {
+        fields.retain(|name, _| !omitted.contains(&name.as_str()));
     }
+    change.line = Some(line);
     change
 }
 
@@ -226,7 +228,7 @@ fn update(policy: Policy, saved: &Value, current: &Value) -> Change {
 }
 
 impl Change {
-    fn new(saved: &Value) -> Self {
+    pub(super) fn new(saved: &Value) -> Self {
         let ids = [&saved["id"], &saved["moduleId"]];
         let name = Vec::from_iter(ids.into_iter().filter_map(Value::as_str)).join("/");
         Self {
@@ -251,6 +253,14 @@ impl Change {
             is_replacement: true,
             ..Self::skip(saved, "was created again with its gateway, and is replaced")
         }
+    }
+
+    /// Skips a deleted module of a device that has new credentials, because a thief may have created or read it.
+    pub(super) fn revoked_module(saved: &Value) -> Self {
+        Self::skip(
+            saved,
+            "stays deleted, because its device has new credentials; --force restores it",
+        )
     }
 
     /// Returns whether the line's scopes come from the backup rather than from the hub.
@@ -323,12 +333,8 @@ impl Change {
     fn restore_access(&mut self, force: bool, saved: &Value, current: &Value) {
         let status = ["status", "statusReason"];
         let enables = current["status"] == "disabled" && saved["status"] == "enabled";
-        if enables {
-            self.warnings.push(if force {
-                ENABLED
-            } else {
-                "stays disabled; --force enables it"
-            });
+        if enables && !force {
+            self.warnings.push(STAYS_DISABLED);
         }
         if (force || !enables) && status.iter().any(|&field| saved[field] != current[field]) {
             self.copy_fields(saved, current, "status", &status);
@@ -337,18 +343,16 @@ impl Change {
             return;
         }
         if force {
-            self.warnings.push(OLD_CREDENTIALS);
             // The hub uses the generation only for a module that it has itself created during this restore.
             let fields = ["authentication", "mqtt", "generationId"];
             self.copy_fields(saved, current, "credentials", &fields);
         } else {
-            self.warnings
-                .push("keeps its new credentials; --force restores the old ones");
+            self.warnings.push(KEEPS_CREDENTIALS);
         }
     }
 }
 
-fn credentials_match(saved: &Value, current: &Value) -> bool {
+pub(super) fn credentials_match(saved: &Value, current: &Value) -> bool {
     saved["authentication"] == current["authentication"]
 }
 

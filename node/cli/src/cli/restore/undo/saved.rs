@@ -148,12 +148,6 @@ impl SavedDevice {
         self.identities.len() > 1 || self.login.is_some()
     }
 
-    pub(super) fn names(&self) -> impl Iterator<Item = String> {
-        self.identities
-            .iter()
-            .map(|entry| entry.record.identity.to_string())
-    }
-
     /// Returns the export lines of the device and its modules. Twin versions are advanced, because the device may have
     /// seen later ones.
     pub(super) fn lines(&self, id: &DeviceId) -> anyhow::Result<Vec<Value>> {
