@@ -11,7 +11,7 @@ use roost_model::{DeviceId, ErrorCode, Event, Identity};
 
 pub(crate) use self::enqueue::enqueue_commands;
 pub(crate) use self::inbox::{Command, Commands, MAX_HELD};
-pub(crate) use self::tag::Tag;
+pub(crate) use self::tag::{Tag, WILL_TAG};
 use crate::filter::{check_topic, excerpt};
 use crate::hub::Settings;
 use crate::message::to_publish;
@@ -58,7 +58,10 @@ pub async fn check_command(
     }
 }
 
-async fn profile_of(client: &HubClient, device: &DeviceId) -> Result<Option<String>, Refusal> {
+pub(crate) async fn profile_of(
+    client: &HubClient,
+    device: &DeviceId,
+) -> Result<Option<String>, Refusal> {
     match client.login(device).await {
         Ok(view) => Ok(view.login.and_then(|login| login.profile)),
         Err(error) if error.code() == ErrorCode::DeviceNotFound => Ok(None),

@@ -4,6 +4,8 @@ mod acknowledge;
 mod children;
 mod commands;
 mod deliver;
+mod event;
+mod losses;
 mod mapping;
 mod open;
 mod outgoing;
@@ -34,6 +36,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use self::children::Children;
+use self::losses::Losses;
 use self::mapping::PendingMethods;
 pub use self::outgoing::{AckKind, Acknowledgement, Handshake, Outgoing, UnexpectedAck};
 pub use self::publish::Receipt;
@@ -48,7 +51,7 @@ use self::window::Window;
 use crate::command::Commands;
 use crate::hub::Hub;
 use crate::metrics;
-use crate::profile::{Offline, Profile, Rights};
+use crate::profile::{Profile, Rights};
 use crate::shared::{Membership, SharedMessage};
 use crate::subscription::{Subscription, SubscriptionOptions};
 use crate::tail::Subscriber;
@@ -96,6 +99,7 @@ pub struct Connection {
     /// Whether the last call of [`Connection::try_next`] may have left messages.
     may_have_more: bool,
     window: Window,
+    losses: Losses,
     commands: Commands,
     methods: PendingMethods,
     /// The version of the desired properties that was sent last.
@@ -157,7 +161,7 @@ impl Connection {
 
     /// Returns whether the profile allows shared subscriptions.
     pub fn can_share(&self) -> bool {
-        self.profile.offline == Offline::Stream
+        self.profile.can_share()
     }
 
     /// Returns the hub's maximum message size, in bytes.
@@ -260,6 +264,7 @@ impl Connection {
 
     /// Saves the session and leaves the shared subscriptions.
     async fn suspend(&mut self) {
+        self.record_losses();
         let saved = self.save(false).await;
         let expiry = self.session_expiry();
         let members = self

@@ -10,6 +10,7 @@ use roost_model::ETag;
 use roost_model::document::{MqttLimits, MqttSettings};
 use tokio_util::sync::CancellationToken;
 
+use crate::kept::Quota;
 use crate::profile::{Offline, Profile, get_profile, profile_versions};
 use crate::tail::{Budget, Tails};
 
@@ -19,6 +20,7 @@ pub(crate) struct Hub {
     /// An edge handle whose methods all act on this hub.
     pub(crate) edge: Edge,
     pub(crate) tails: Arc<Tails>,
+    pub(crate) quota: Quota,
     settings: Mutex<Arc<Settings>>,
 }
 
@@ -52,6 +54,7 @@ impl Hub {
         Self {
             tails: Tails::new(edge.client().clone(), budget),
             edge,
+            quota: Quota::default(),
             settings: Mutex::default(),
         }
     }
@@ -110,7 +113,7 @@ impl Hub {
         }
         let queueing_profiles = profiles
             .iter()
-            .filter(|(_, active)| active.profile.offline == Offline::Queue);
+            .filter(|(_, active)| active.profile.offline == Some(Offline::Queue));
         let queueing_profiles = queueing_profiles.map(|(name, _)| name.clone()).collect();
         *current = Arc::new(Settings {
             revision,

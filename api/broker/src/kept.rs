@@ -5,6 +5,7 @@ mod quota;
 mod rights;
 mod rows;
 mod stored;
+mod waiting;
 
 use std::time::Duration;
 
@@ -14,12 +15,14 @@ use roost_model::{ETag, ErrorCode, Identity, Timestamp};
 use tokio::time::{Instant, sleep};
 
 pub use self::list::{SessionSummary, list_sessions};
+pub(crate) use self::quota::{Quota, SlotKind};
 pub(crate) use self::rights::KeptRights;
 pub(crate) use self::rows::{ReceiptRow, read_sessions};
 use self::stored::{Extension, Fence};
 pub(crate) use self::stored::{
     KeptDelivery, KeptReplay, KeptSubscription, Location, Progress, StoredSession,
 };
+pub(crate) use self::waiting::{record_expiry, record_refused};
 use crate::entry::StoredEntry;
 use crate::{shared, task};
 
@@ -41,7 +44,9 @@ pub(crate) struct KeptSession {
     pub(crate) id: u64,
     /// How long the session outlives the connection; zero if it does not.
     pub(crate) expiry: Duration,
-    pub(crate) is_stream_mode: bool,
+    is_stream_mode: bool,
+    /// The kind of slot that the session has while it is kept.
+    slot: Option<SlotKind>,
 }
 
 impl KeptSession {
@@ -50,6 +55,7 @@ impl KeptSession {
         session: &Session,
         expiry: Duration,
         is_stream_mode: bool,
+        slot: Option<SlotKind>,
     ) -> Self {
         let epoch = session.epoch().get();
         Self {
@@ -59,6 +65,7 @@ impl KeptSession {
             id: epoch,
             expiry,
             is_stream_mode,
+            slot,
             edge,
         }
     }
@@ -77,17 +84,12 @@ impl KeptSession {
     /// Takes over or discards the stored session. Returns the session if it is resumed.
     ///
     /// # Errors
-    /// 403002 when the hub has reached its limit of `stream` sessions, 400027 if a later connection has the session.
+    /// 400027 if a later connection has the session.
     pub(crate) async fn claim(
         &mut self,
         session: &Session,
         clean_start: bool,
-        max_streams: usize,
     ) -> Result<Option<StoredSession>, Refusal> {
-        let is_kept = !self.expiry.is_zero();
-        if is_kept && self.is_stream_mode {
-            Box::pin(quota::acquire(&self.edge, &self.identity, max_streams)).await?;
-        }
         if !clean_start {
             self.await_handover().await?;
         }
@@ -116,23 +118,29 @@ impl KeptSession {
         let (_, (Some(mut before), resumes)) = claimed.await? else {
             return Ok(None);
         };
-        if !is_kept && self.is_stream_mode {
-            quota::release(&self.edge, &self.identity).await?;
-        }
-        if !resumes {
-            for kept in &before.subscriptions {
-                if kept.filter.starts_with("$share/") {
-                    shared::forget(&self.edge, &kept.filter, &self.identity, self.fence.0).await?;
-                }
-            }
-            return Ok(None);
-        }
-        if let Some(id) = before.id() {
-            self.id = id;
-            let entry = rows::progress_entry(self.edge.client(), &self.identity, id);
+        let client = self.edge.client();
+        let has_expired = before.expires_at <= self.edge.now();
+        if let Some(id) = before.id().filter(|_| resumes || has_expired) {
+            let entry = rows::progress_entry(client, &self.identity, id);
             before.update_progress(entry.read().await?);
         }
-        Ok(Some(before))
+        if let Some(kind) = self.slot.filter(|_| self.expiry.is_zero()) {
+            quota::release(&self.edge, kind, &self.identity).await?;
+        }
+        if resumes {
+            self.id = before.id().unwrap_or(self.id);
+            return Ok(Some(before));
+        }
+        if has_expired {
+            client.spawn(record_expiry(client.clone(), self.identity.clone(), before));
+            return Ok(None);
+        }
+        for kept in &before.subscriptions {
+            if kept.filter.starts_with("$share/") {
+                shared::forget(&self.edge, &kept.filter, &self.identity, self.fence.0).await?;
+            }
+        }
+        Ok(None)
     }
 
     fn can_resume(&self, stored: &StoredSession) -> bool {
@@ -201,7 +209,7 @@ impl KeptSession {
         let identity = self.identity.clone();
         let fence = self.fence;
         let has_ended = self.expiry.is_zero() && !is_connected;
-        let releases_slot = has_ended && self.is_stream_mode;
+        let released_slot = self.slot.filter(|_| has_ended);
         let stored = StoredSession {
             fence,
             expires_at: self.expires_at(is_connected),
@@ -222,8 +230,8 @@ impl KeptSession {
                 }
             });
             let (etag, ()) = saved.await?;
-            if releases_slot {
-                quota::release(&edge, &identity).await?;
+            if let Some(kind) = released_slot {
+                quota::release(&edge, kind, &identity).await?;
             }
             Ok(etag)
         }

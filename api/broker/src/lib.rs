@@ -24,6 +24,7 @@
 //! | `kept`, `shared` | sessions that outlive their connection; shared subscriptions |
 //! | `command` | commands in the cloud-to-device queue |
 //! | `unread` | the events that retention must keep for sessions and shared subscriptions |
+//! | `loss` | counts the messages that a session or shared subscription will never get |
 //! | `sweep` | removes expired and superseded rows |
 
 mod broker;
@@ -35,6 +36,7 @@ mod grant;
 mod hub;
 mod kept;
 mod login;
+mod loss;
 mod message;
 mod metrics;
 mod profile;
@@ -67,6 +69,6 @@ pub use self::profile::{
 };
 pub use self::retained::{RetainedMessage, RetainedScan, delete_retained};
 pub use self::subscription::{RetainHandling, SubscriptionOptions};
-pub use self::unread::first_unread;
+pub use self::unread::{first_unread, record_skipped_events};
 pub use self::user_name::device_of_user;
 pub use self::user_name::user_of_device;

@@ -8,7 +8,8 @@ use roost_model::{Event, Identity, PartitionId, SystemProperty, Timestamp};
 
 use crate::profile::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
 
-/// The property that links the event of a command to its queued copy. Clients can neither set nor see it.
+/// The property that links the event of a command to its queued copy, or marks a reply. Clients can neither set nor
+/// see it.
 pub(crate) const COMMAND_PROPERTY: &str = "mqtt-command";
 /// The memory that a queued message uses in addition to its content.
 const OVERHEAD_BYTES: usize = 256;

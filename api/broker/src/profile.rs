@@ -4,12 +4,13 @@ mod built_in;
 mod notices;
 mod parse;
 mod permissions;
+mod privacy;
 mod reach;
 mod rights;
 mod store;
 mod wills;
 
-use roost_model::DeviceId;
+use roost_model::{DeviceId, Level};
 use serde_json::Value;
 
 pub use self::parse::InvalidProfile;
@@ -36,11 +37,15 @@ pub struct Profile {
     deny_publish: Vec<Template>,
     deny_subscribe: Vec<Template>,
     drops_denied: bool,
-    skips_qos0: bool,
+    queues_qos0: Option<bool>,
+    can_share: Option<bool>,
     requires_session: bool,
     qos_2_in_flight: Option<u16>,
     pub(crate) many_connections: bool,
-    pub(crate) offline: Offline,
+    /// The field as it was written. [`Self::offline_at`] applies the default.
+    pub(crate) offline: Option<Offline>,
+    /// The topics on which a publish reaches no other device's own topics.
+    replies: Vec<Template>,
     pub(crate) commands: Vec<Template>,
     pub(crate) upgrade_qos: bool,
     pub(crate) reported: Vec<Reported>,
@@ -53,9 +58,8 @@ pub struct Profile {
 }
 
 /// The session state that the hub keeps while a client is offline.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Offline {
-    #[default]
     None,
     /// The session's filters; commands wait in the device's queue.
     Queue,
@@ -95,9 +99,53 @@ impl Profile {
         self.drops_denied
     }
 
+    /// Returns what the hub keeps for a client that is offline, in a cluster at this level.
+    pub(crate) fn offline_at(&self, level: Level) -> Offline {
+        match self.offline {
+            Some(offline) => offline,
+            None if level >= Level::V0_8 => Offline::Stream,
+            None => Offline::None,
+        }
+    }
+
     /// Returns whether messages with QoS 0 wait for a client that is offline (`queueQos0`).
     pub(crate) fn queues_qos0(&self) -> bool {
-        !self.skips_qos0
+        self.queues_qos0.unwrap_or(self.offline.is_some())
+    }
+
+    /// Returns whether clients may use shared subscriptions (`sharedSubscriptions`).
+    pub(crate) fn can_share(&self) -> bool {
+        self.can_share
+            .unwrap_or(self.offline == Some(Offline::Stream))
+    }
+
+    /// Describes how the profile's behaviour changes when the upgrade from 0.7 is finished.
+    pub fn upgrade_changes(&self) -> Vec<&'static str> {
+        let changes = [
+            (
+                self.drops_denied,
+                "an MQTT 3.1.1 publish past a limit closes the connection, instead of being acknowledged and dropped",
+            ),
+            (
+                self.offline.is_none(),
+                "a client that asks for a session keeps it, and gets the messages of QoS 1 and 2 that it has missed",
+            ),
+            (
+                !self.commands.is_empty(),
+                "a command for a kept session whose queue is full is delivered, instead of becoming a dead letter; \
+                 a will on the topic of a command keeps its QoS",
+            ),
+            (
+                !self.replies.is_empty(),
+                "a publish to a topic in \"replies\" no longer reaches another device's own topics",
+            ),
+            (
+                self.shares_mapped_topics(),
+                "devices no longer receive each other's messages on the topics of twins and methods",
+            ),
+        ];
+        let changes = changes.into_iter().filter(|(applies, _)| *applies);
+        changes.map(|(_, text)| text).collect()
     }
 
     /// Returns whether published commands wait for a device that has no kept session (`queueWithoutSession`).
@@ -120,6 +168,8 @@ impl Profile {
         let mut rules = self.clone();
         rules.source = Value::Null;
         rules.qos_2_in_flight = Some(self.max_qos_2_in_flight());
+        rules.queues_qos0 = Some(self.queues_qos0());
+        rules.can_share = Some(self.can_share());
         for templates in [
             &mut rules.publish,
             &mut rules.subscribe,
@@ -163,6 +213,9 @@ impl Profile {
         }
         for template in &self.commands {
             describe(template, "a command in the queue");
+        }
+        if self.is_reply(topic) {
+            mappings.push("a reply, which reaches no other device's own topics".to_owned());
         }
         if let Some(child) = self.child_of(device, topic)
             && self.is_notice(device, child, topic)

@@ -6,22 +6,22 @@
 
 mod group;
 mod reader;
+mod stored;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use roost_edge::{Edge, Refusal};
-use roost_model::kv::{Key, Keyspace};
 use roost_model::{Identity, PartitionId, Timestamp};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use self::group::{Assignment, Group, LEASE_DURATION, Member, Report};
+use self::group::{Assignment, LEASE_DURATION, Member, Report};
 use self::reader::PartitionReader;
 pub(crate) use self::reader::{AckHandle, SharedMessage};
-use crate::entry::{self, StoredEntry};
+pub(crate) use self::stored::StoredGroup;
 use crate::filter::Filter;
 
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
@@ -52,7 +52,6 @@ struct MemberTask {
     edge: Edge,
     join: Arc<Join>,
     member: Member,
-    entry: StoredEntry,
     /// Each partition's end offset when the member joined.
     start_offsets: Vec<u64>,
     readers: BTreeMap<usize, PartitionReader>,
@@ -66,18 +65,14 @@ impl Membership {
             epoch: join.epoch,
             session_expiry: join.session_expiry,
         };
-        let entry = group_entry(&edge, &join.name);
-        let joined = entry.update(|group: Option<Group>| {
-            let mut group = group.unwrap_or_default();
-            group.join(&member, ends, edge.now());
-            Ok((Some(group), ()))
+        let joined = StoredGroup::update(edge.client(), &join.name, |group, now| {
+            group.join(&member, ends, now);
         });
         joined.await?;
         let member_task = MemberTask {
             edge,
             join: Arc::new(join),
             member,
-            entry,
             start_offsets: ends.to_vec(),
             readers: BTreeMap::new(),
         };
@@ -118,7 +113,7 @@ impl MemberTask {
         self.member.session_expiry = expiry;
         let reports = self.reports();
         self.readers.clear();
-        if let Err(error) = leave(&self.edge, &self.entry, &self.member, &reports).await {
+        if let Err(error) = leave(&self.edge, &self.join.name, &self.member, &reports).await {
             tracing::debug!(%error, "cannot leave a shared subscription; its leases will expire");
         }
     }
@@ -129,14 +124,12 @@ impl MemberTask {
 
     async fn renew(&mut self) -> Result<(), Refusal> {
         let reports = self.reports();
-        let renewed = self.entry.update(|group: Option<Group>| {
-            let mut group = group.unwrap_or_default();
+        let renewed = StoredGroup::update(self.edge.client(), &self.join.name, |group, now| {
             if group.has_no_cursors() {
                 // The group was removed while this member could not reach the partition.
-                group.join(&self.member, &self.start_offsets, self.edge.now());
+                group.join(&self.member, &self.start_offsets, now);
             }
-            let assignments = group.renew(&self.member, &reports, self.edge.now());
-            Ok((Some(group), assignments))
+            group.renew(&self.member, &reports, now)
         });
         let assignments: Vec<Assignment> = renewed.await?;
         for released in reports.iter().filter(|report| report.releases) {
@@ -172,42 +165,22 @@ pub(crate) async fn forget(
         epoch,
         session_expiry: Duration::ZERO,
     };
-    leave(edge, &group_entry(edge, name), &member, &[]).await
+    leave(edge, name, &member, &[]).await
 }
 
 async fn leave(
     edge: &Edge,
-    entry: &StoredEntry,
+    name: &str,
     member: &Member,
     reports: &[Report],
 ) -> Result<(), Refusal> {
-    let update = entry.update(|mut group: Option<Group>| {
-        let now = edge.now();
-        if let Some(group) = &mut group {
-            group.leave(member, reports, now);
-        }
-        Ok((group.filter(|group| !group.is_expired(now)), ()))
+    let left = StoredGroup::update(edge.client(), name, |group, now| {
+        group.leave(member, reports, now);
     });
-    update.await
+    left.await
 }
 
 /// Returns `true` if `value` encodes a group whose sessions have all expired.
 pub(crate) fn is_expired(value: &[u8], now: Timestamp) -> bool {
-    entry::decode::<Group>(value).is_ok_and(|group| group.is_expired(now))
-}
-
-/// Returns the cursors of the group that `value` encodes.
-pub(crate) fn cursors(value: &[u8]) -> Vec<u64> {
-    entry::decode::<Group>(value).map_or_default(|group| group.cursors())
-}
-
-fn group_entry(edge: &Edge, name: &str) -> StoredEntry {
-    // A filter can be longer than a key.
-    let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
-    let key = Key::new(
-        Keyspace::SharedSubscription,
-        [&[GROUP_TAG][..], digest.as_ref()].concat(),
-    );
-    // The name that selects the partition must be a valid id, so use a hash.
-    StoredEntry::partitioned_by(edge.client(), &format!("{:x}", digest.as_ref()[0]), key)
+    StoredGroup::from_bytes(value).is_ok_and(|stored| stored.group.is_expired(now))
 }

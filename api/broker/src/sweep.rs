@@ -2,17 +2,20 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use roost_actors::HubClient;
 use roost_edge::{Edge, Refusal};
-use roost_model::kv::{Keyspace, Transaction};
+use roost_model::kv::{Entry, Keyspace, Transaction};
 use roost_model::{ErrorCode, PartitionId, Timestamp};
 use tokio::time::{Instant, sleep};
 
+use crate::entry::Pages;
+use crate::shared::StoredGroup;
 use crate::{kept, metrics, retained, shared};
 
 const MIN_SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// After a sweep, sleep at least this multiple of its duration.
 const IDLE_FACTOR: u32 = 50;
-const PAGE_ENTRIES: usize = 256;
 
 /// A kind of entry that expires.
 struct ExpiringKind {
@@ -20,6 +23,8 @@ struct ExpiringKind {
     keyspace: Keyspace,
     prefix: &'static [u8],
     is_expired: fn(&[u8], Timestamp) -> bool,
+    /// Records the loss of the messages that waited for the removed entries.
+    record_losses: fn(&HubClient, Vec<Entry>) -> BoxFuture<'_, Result<(), Refusal>>,
 }
 
 const EXPIRING_KINDS: [ExpiringKind; 2] = [
@@ -28,12 +33,14 @@ const EXPIRING_KINDS: [ExpiringKind; 2] = [
         keyspace: Keyspace::KeptSession,
         prefix: &[],
         is_expired: kept::is_expired,
+        record_losses: record_session_losses,
     },
     ExpiringKind {
         label: "shared",
         keyspace: Keyspace::SharedSubscription,
         prefix: &[shared::GROUP_TAG],
         is_expired: shared::is_expired,
+        record_losses: record_group_losses,
     },
 ];
 
@@ -71,37 +78,52 @@ async fn sweep_entries(
     kind: &ExpiringKind,
 ) -> Result<(), Refusal> {
     let client = hub.client();
-    let mut after = None::<Vec<u8>>;
-    loop {
-        let listed = client.list_entries(
-            partition,
-            kind.keyspace,
-            kind.prefix,
-            after.as_deref(),
-            PAGE_ENTRIES,
-        );
-        let entries = listed.await?;
-        let Some(last) = entries.last() else {
-            return Ok(());
-        };
-        after = Some(last.key.bytes.clone());
-        let mut removal = Transaction::default();
-        for entry in entries {
-            if (kind.is_expired)(&entry.value, hub.now()) {
-                removal = removal
-                    .expect(entry.key.clone(), Some(entry.etag))
-                    .delete(entry.key);
-            }
-        }
-        let count = removal.writes.len();
-        if count == 0 {
+    let mut pages = Pages::new(client, partition, kind.keyspace, kind.prefix);
+    while let Some(mut entries) = pages.next().await? {
+        entries.retain(|entry| (kind.is_expired)(&entry.value, hub.now()));
+        if entries.is_empty() {
             continue;
         }
+        let mut removal = Transaction::default();
+        for entry in &entries {
+            removal = removal
+                .expect(entry.key.clone(), Some(entry.etag))
+                .delete(entry.key.clone());
+        }
         match client.commit(partition, removal).await {
-            Ok(_) => metrics::swept(kind.label, count),
+            Ok(_) => {
+                metrics::swept(kind.label, entries.len());
+                (kind.record_losses)(client, entries).await?;
+            }
             // A client reconnected. The next sweep removes the other entries.
             Err(error) if error.code() == ErrorCode::PreconditionFailed => {}
             Err(error) => return Err(error.into()),
         }
     }
+    Ok(())
+}
+
+fn record_session_losses(
+    client: &HubClient,
+    removed: Vec<Entry>,
+) -> BoxFuture<'_, Result<(), Refusal>> {
+    Box::pin(async move {
+        for (identity, stored) in kept::read_sessions(client, &removed).await? {
+            kept::record_expiry(client.clone(), identity, stored).await;
+        }
+        Ok(())
+    })
+}
+
+fn record_group_losses(
+    client: &HubClient,
+    removed: Vec<Entry>,
+) -> BoxFuture<'_, Result<(), Refusal>> {
+    Box::pin(async move {
+        for entry in removed {
+            let group = StoredGroup::from_bytes(&entry.value)?;
+            group.record_expiry(client.clone()).await;
+        }
+        Ok(())
+    })
 }

@@ -20,13 +20,13 @@ use futures::future::{BoxFuture, try_join_all};
 use parking_lot::Mutex;
 use roost_actors::{EventFollower, EventPage, HubClient, HubError, ReadFrom};
 use roost_edge::Refusal;
-use roost_model::document::FormerPartitions;
 use roost_model::{PartitionId, SequenceNumber};
 use tokio::time::timeout;
 
 pub(crate) use self::budget::Budget;
 use self::feed::Feed;
 pub(crate) use self::subscriber::Subscriber;
+use crate::loss::deleted_before;
 use crate::message::Message;
 use crate::subscription::Cursors;
 use crate::task;
@@ -135,7 +135,7 @@ impl Tails {
 
     /// Passes the events of a page to the matching feeds. Returns the tail's new position.
     fn dispatch(self: &Arc<Self>, partition: PartitionId, from: u64, page: &EventPage) -> u64 {
-        if has_gap(page, from) {
+        if !deleted_before(page, from).is_empty() {
             // Each feed finds the gap by itself, and handles it as its session requires.
             for feed in self.state.lock().feeds.values() {
                 if feed.mark_lagging(partition, from) {
@@ -203,18 +203,6 @@ pub(crate) fn follower_from(
         ReadFrom::Sequence(SequenceNumber(from)),
         PAGE_EVENTS,
     )
-}
-
-/// Returns whether retention has removed events between `from` and the page.
-pub(crate) fn has_gap(page: &EventPage, from: u64) -> bool {
-    // A restore skips offsets that were never used.
-    page.start().min(page.info.begin_sequence).get() > from
-}
-
-/// Returns whether `cursor` refers to the beginning of a partition that a restore has added. Its first offset is
-/// unknown, so a gap does not show that events expired.
-pub(crate) fn starts_added_partition(client: &HubClient, cursor: u64) -> bool {
-    cursor == 0 && client.former_partitions() != FormerPartitions::default()
 }
 
 async fn end_offset(client: &HubClient, partition: PartitionId) -> Result<u64, HubError> {

@@ -1,12 +1,16 @@
 //! Finds the events that kept sessions and shared subscriptions have not read.
 
-use roost_actors::HubClient;
+use std::ops::Range;
+
+use roost_actors::{HubClient, Recipient};
 use roost_edge::Refusal;
-use roost_model::SequenceNumber;
 use roost_model::kv::Keyspace;
+use roost_model::{PartitionId, SequenceNumber};
 
 use crate::entry::Pages;
-use crate::{kept, shared};
+use crate::kept::{self, Progress};
+use crate::loss::Cause;
+use crate::shared::{self, StoredGroup};
 
 /// For each partition, the lowest offset that was found so far.
 struct Lowest(Vec<Option<SequenceNumber>>);
@@ -21,25 +25,61 @@ struct Lowest(Vec<Option<SequenceNumber>>);
 /// 503001 if a partition has no leader.
 pub async fn first_unread(client: &HubClient) -> Result<Vec<Option<SequenceNumber>>, Refusal> {
     let mut lowest = Lowest(client.partitions().map(|_| None).collect());
+    let mut add = |_: Recipient<'_>, progress: &Progress| {
+        lowest.add_cursors(&progress.cursors);
+        for (partition, sequence) in progress.undelivered_events() {
+            lowest.add(partition.get().into(), sequence);
+        }
+    };
+    visit_readers(client, &mut add).await?;
+    Ok(lowest.0)
+}
+
+/// Records the loss of damaged events that were skipped, for each kept session and shared subscription that had not
+/// read them. A reader cannot do that itself, because it finds its events through an index.
+///
+/// # Errors
+/// 503001 if a partition has no leader.
+pub async fn record_skipped_events(
+    client: &HubClient,
+    partition: PartitionId,
+    skipped: Range<SequenceNumber>,
+) -> Result<(), Refusal> {
+    let mut record = |recipient: Recipient<'_>, progress: &Progress| {
+        if let Some(&cursor) = progress.cursors.get(usize::from(partition.get())) {
+            let first = skipped.start.get().max(cursor);
+            Cause::Damage.record(client, recipient, skipped.end.get().saturating_sub(first));
+        }
+    };
+    visit_readers(client, &mut record).await
+}
+
+/// Visits every kept session and shared subscription.
+async fn visit_readers(
+    client: &HubClient,
+    visit: &mut (dyn FnMut(Recipient<'_>, &Progress) + Send),
+) -> Result<(), Refusal> {
     for partition in client.partitions() {
         let mut sessions = Pages::new(client, partition, Keyspace::KeptSession, &[]);
         while let Some(page) = sessions.next().await? {
-            for (_, stored) in kept::read_sessions(client, &page).await? {
-                lowest.add_cursors(&stored.progress.cursors);
-                for (partition, sequence) in stored.progress.undelivered_events() {
-                    lowest.add(partition.get().into(), sequence);
-                }
+            for (identity, stored) in kept::read_sessions(client, &page).await? {
+                visit(Recipient::Session(&identity), &stored.progress);
             }
         }
         let keyspace = Keyspace::SharedSubscription;
         let mut groups = Pages::new(client, partition, keyspace, &[shared::GROUP_TAG]);
         while let Some(page) = groups.next().await? {
-            for entry in page {
-                lowest.add_cursors(&shared::cursors(&entry.value));
+            let stored = page.iter().map(|it| StoredGroup::from_bytes(&it.value));
+            for group in stored.flatten() {
+                let progress = Progress {
+                    cursors: group.cursors(),
+                    ..Progress::default()
+                };
+                visit(Recipient::SharedSubscription(&group.name), &progress);
             }
         }
     }
-    Ok(lowest.0)
+    Ok(())
 }
 
 impl Lowest {

@@ -7,14 +7,14 @@ use roost_actors::MessageDraft;
 use roost_edge::{Edge, Refusal};
 use roost_model::plain::Publish;
 use roost_model::throttle::OperationClass;
-use roost_model::{Acknowledge, DeviceId, ErrorCode, Identity, Timestamp};
+use roost_model::{Acknowledge, DeviceId, ErrorCode, Identity, Level, Timestamp};
 
 use super::tag::Tag;
 use super::{command_targets, profile_of};
 use crate::filter::{Filter, excerpt};
 use crate::hub::Settings;
 use crate::kept::StoredSession;
-use crate::message::COMMAND_PROPERTY;
+use crate::message::{COMMAND_PROPERTY, take_tags};
 use crate::profile::Profile;
 
 /// The result of [`enqueue_commands`].
@@ -50,17 +50,26 @@ async fn enqueue_for_all(
     candidates.sort_unstable();
     candidates.dedup();
     let mut enqueued = Enqueued::default();
+    let tags = take_tags(&mut publish.clone());
     for (name, device) in candidates {
         let target = DeviceId::parse(device).map(Identity::device);
         let (Ok(target), Some(active)) = (target, settings.profiles.get(name)) else {
             continue;
         };
+        let profile = &active.profile;
         if target == sender
+            || profile.withholds(
+                edge.client(),
+                &target.device,
+                &sender,
+                &publish.topic,
+                &tags,
+            )
             || profile_of(edge.client(), &target.device).await?.as_deref() != Some(name)
         {
             continue;
         }
-        match Box::pin(enqueue_for(&edge, &active.profile, &target, &publish)).await {
+        match Box::pin(enqueue_for(&edge, profile, &target, &publish)).await {
             Ok(tag) => enqueued.tags.extend(tag.map(property)),
             Err(refusal) if refusal.is_transient() && !is_throttled(&refusal) => {
                 return Err(refusal);
@@ -113,10 +122,11 @@ async fn enqueue_for<'a>(
     };
     let may_queue = stored.is_persistent() || profile.queues_without_session();
     if may_queue && (qos > 0 || profile.queues_qos0()) {
-        let is_offline = !stored.is_connected();
-        match enqueue(edge, target, publish, Some(tag), is_offline).await {
+        // A node of release 0.7 can skip the commands of a backlog that have no copy.
+        let needs_copy = !stored.is_connected() && edge.client().level() < Level::V0_8;
+        match enqueue(edge, target, publish, Some(tag), needs_copy).await {
             Ok(sequence) => tag.number = Some(sequence),
-            Err(refusal) if is_offline => return Err(refusal),
+            Err(refusal) if needs_copy => return Err(refusal),
             // The session still reads the command from the log.
             Err(_) => {}
         }
@@ -125,13 +135,13 @@ async fn enqueue_for<'a>(
 }
 
 /// Adds a copy of the publish to the device's queue and returns its sequence number. If the queue is full and
-/// `is_offline` is set, the copy is dead-lettered.
+/// `needs_copy` is set, the copy is dead-lettered.
 async fn enqueue(
     edge: &Edge,
     target: &Identity,
     publish: &Publish,
     tag: Option<Tag<'_>>,
-    is_offline: bool,
+    needs_copy: bool,
 ) -> Result<u64, Refusal> {
     let client = edge.client();
     client.pace(OperationClass::Message).await;
@@ -148,7 +158,7 @@ async fn enqueue(
         Ok(enqueued) => return Ok(enqueued.sequence),
         Err(error) => Refusal::from(error),
     };
-    if is_offline && is_full(&refusal) {
+    if needs_copy && is_full(&refusal) {
         // An already expired message is dead-lettered even if the queue is full. If this fails too, the caller still
         // records the refusal.
         let _ = client

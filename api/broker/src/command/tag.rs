@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+/// The tag of a will on the topic of a command. It has no queued copy, so every session reads it from the log.
+pub(crate) const WILL_TAG: &str = "will";
+
 /// The value of [`COMMAND_PROPERTY`](crate::message::COMMAND_PROPERTY): `SESSION/NUMBER/DEVICE`.
 ///
 /// The named session reads the command from the log, in order with its other messages. Any other session gets the

@@ -1,11 +1,13 @@
 //! The client's responses to messages.
 
 use std::num::NonZeroU16;
+use std::sync::Arc;
 
 use roost_model::Settlement;
 
 use super::Connection;
-use super::outgoing::{AckKind, AckTarget, Acknowledgement, Handshake, UnexpectedAck};
+use super::outgoing::{AckKind, AckTarget, Acknowledgement, Handshake, Outgoing, UnexpectedAck};
+use crate::loss::Cause;
 
 impl Connection {
     /// Sets the client's limit on unacknowledged messages.
@@ -27,13 +29,21 @@ impl Connection {
         self.settle(target, Settlement::Complete);
     }
 
-    /// Discards a message that cannot be sent to the client. A command is dead-lettered. If the client may hold the
+    /// Discards a message that is too large for the client. A command is dead-lettered. If the client may hold the
     /// packet identifier, [`Self::next_handshake`] returns a PUBREL for it.
-    pub fn reject(&mut self, acknowledgement: Acknowledgement) {
-        let target = match acknowledgement.0 {
+    pub fn reject(&mut self, outgoing: Outgoing) {
+        let was_acknowledged = outgoing.publish().qos > 0;
+        let target = match outgoing.acknowledgement.0 {
             AckTarget::Packet(id) => self.window.discard(id, self.next_save()),
             target => target,
         };
+        if was_acknowledged {
+            let group = match &target {
+                AckTarget::Shared(ack_handle) => Some(Arc::clone(&ack_handle.name)),
+                _ => None,
+            };
+            self.count_loss(group, Cause::TooLarge);
+        }
         self.settle(target, Settlement::Reject);
     }
 

@@ -25,7 +25,7 @@ const PAGE_MESSAGES: u32 = 100;
 impl Connection {
     /// Returns whether commands are delivered in order with the messages from the event log.
     pub(super) fn merges_commands(&self) -> bool {
-        self.profile.offline == Offline::Queue
+        self.profile.offline == Some(Offline::Queue)
     }
 
     /// Reads the queue without waiting for locks, so that newer messages cannot overtake its commands. Returns the
@@ -109,7 +109,7 @@ impl Connection {
         };
         let tags = take_tags(&mut publish);
         if is_published && self.merges_commands() {
-            let tag = tags.first().and_then(|tag| Tag::parse(tag));
+            let tag = tags.iter().find_map(|tag| Tag::parse(tag));
             let own_tag = tag.filter(|tag| Some(tag.session) == self.session_id);
             if let Some(published_at) = own_tag.and_then(|tag| tag.number).map(Timestamp)
                 && enqueued_at.since(published_at) < RESUBMITTED_AFTER

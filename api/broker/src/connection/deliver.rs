@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_edge::{Delivery, Refusal};
+use roost_model::Identity;
 use roost_model::plain::Publish;
-use roost_model::{Identity, Settlement};
 use tokio::time::{sleep, sleep_until};
 
 use super::Connection;
@@ -15,10 +15,10 @@ use super::publish::profile_changed;
 use super::replay;
 use super::resend::Contents;
 use super::save::Saved;
-use crate::command::Tag;
 use crate::filter::visit_matching;
 use crate::kept::Location;
-use crate::message::{Message, is_expired};
+use crate::loss::Cause;
+use crate::message::{is_expired, take_tags};
 use crate::retained::RetainedMessage;
 use crate::shared::SharedMessage;
 use crate::subscription::{Subscription, SubscriptionOptions, merge_by_identifier};
@@ -166,6 +166,7 @@ impl Connection {
             }
         }
         self.may_have_more = false;
+        self.record_losses();
         Ok(None)
     }
 
@@ -240,68 +241,6 @@ impl Connection {
         }
     }
 
-    fn on_event(&mut self, message: &Arc<Message>) {
-        let publish = &message.publish;
-        let sender = &message.sender;
-        let is_own = sender == self.identity();
-        let is_local = is_own
-            || (!sender.is_module()
-                && self
-                    .children
-                    .as_ref()
-                    .is_some_and(|children| children.attached.contains_key(&sender.device)));
-        let device = self.identity().device.as_str();
-        let tag = message
-            .tags
-            .iter()
-            .filter_map(|tag| Tag::parse(tag))
-            .find(|tag| tag.device == device && Some(tag.session) == self.session_id);
-        let command = tag.and_then(|tag| tag.number);
-        let comes_from_queue = tag.is_none()
-            && !is_own
-            && publish.qos > 0
-            && self
-                .profile
-                .commands
-                .iter()
-                .any(|template| template.capture_for(device, &publish.topic).is_some());
-        let backlog = self
-            .backlog
-            .as_ref()
-            .filter(|backlog| backlog.contains(message));
-        if comes_from_queue || backlog.is_some_and(|backlog| !backlog.allows(message, command)) {
-            return;
-        }
-        let delivers_qos0 = backlog.is_none()
-            || (self.profile.queues_qos0() && (self.can_share() || tag.is_some()));
-        let is_current = publish.expires_at.is_none() || !is_expired(publish, self.now());
-        let matching = self.matching(&publish.topic, |subscription| {
-            is_current
-                && subscription.started_before_event(message.partition, message.sequence)
-                && !(is_local && subscription.options.no_local)
-                && (delivers_qos0 || self.delivery_qos(subscription.options, publish) > 0)
-        });
-        if self.backlog.is_some() {
-            self.release_commands_until(message.enqueued_at);
-        }
-        let location = Location::Event(message.partition, message.sequence);
-        let last = self.queue_packets(
-            &Content::Logged(Arc::clone(message)),
-            Some(location),
-            matching,
-        );
-        let Some(sequence) = command else {
-            return;
-        };
-        match last {
-            Some(last) => {
-                last.acknowledgement.0 = AckTarget::Command(sequence);
-                self.commands.mark_sent(sequence);
-            }
-            None => self.settle_command(sequence, Settlement::Reject),
-        }
-    }
-
     /// Returns the options of the subscriptions that match a topic and satisfy `applies`.
     pub(super) fn matching(
         &self,
@@ -318,7 +257,7 @@ impl Connection {
         matching
     }
 
-    fn delivery_qos(&self, options: SubscriptionOptions, publish: &Publish) -> u8 {
+    pub(super) fn delivery_qos(&self, options: SubscriptionOptions, publish: &Publish) -> u8 {
         if self.profile.upgrade_qos {
             options.qos
         } else {
@@ -361,8 +300,12 @@ impl Connection {
             .is_some()
     }
 
-    fn on_retained(&mut self, retained: RetainedMessage, options: SubscriptionOptions) {
+    fn on_retained(&mut self, mut retained: RetainedMessage, options: SubscriptionOptions) {
         let topic = retained.publish.topic.clone();
+        let tags = take_tags(&mut retained.publish);
+        if self.withholds(&Identity::device(retained.device), &topic, &tags) {
+            return;
+        }
         let matching = vec![options];
         let location = Location::Retained(retained.partition, retained.sequence, topic);
         let content = Content::Direct(Arc::new(retained.publish));
@@ -373,17 +316,25 @@ impl Connection {
 
     fn on_shared(&mut self, shared: SharedMessage) {
         let SharedMessage {
-            name,
             message,
             ack_handle,
         } = shared;
         if ack_handle.is_revoked() {
             return;
         }
-        let is_current = !is_expired(&message.publish, self.now());
+        let (name, publish) = (&ack_handle.name, &message.publish);
+        if self.withholds(&message.sender, &publish.topic, &message.tags) {
+            return ack_handle.complete();
+        }
+        if is_expired(publish, self.now()) {
+            if publish.qos > 0 {
+                self.count_loss(Some(Arc::clone(name)), Cause::MessageExpired);
+            }
+            return ack_handle.complete();
+        }
         let members = self.shared.iter().flat_map(|shared| &shared.members);
         let matching = members
-            .filter(|member| is_current && member.name == name)
+            .filter(|member| member.name == *name)
             .map(|member| member.options)
             .collect();
         match self.queue_packets(&Content::Logged(Arc::from(message)), None, matching) {

@@ -7,21 +7,22 @@ use std::time::Duration;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use roost_edge::{Authenticated, Departure, PlainOptions, Refusal, Secret, Session, TlsSuite};
 use roost_model::plain::{self, Publish, TopicNames};
-use roost_model::{Channels, DeviceId, ErrorCode, Event, Identity, ModuleId};
+use roost_model::{Channels, DeviceId, ErrorCode, Event, Identity, Level, ModuleId};
 use tokio_util::sync::CancellationToken;
 
 use super::children::Children;
+use super::losses::Losses;
 use super::mapping::PendingMethods;
 use super::publish::check_topic_name;
 use super::save::Saver;
 use super::window::Window;
 use super::{ConnectRequest, Connection, Transport, Will};
-use crate::command::{Commands, command_targets};
+use crate::command::{Commands, WILL_TAG, command_targets};
 use crate::filter::excerpt;
 use crate::hub::{Hub, Settings};
-use crate::kept::KeptSession;
+use crate::kept::{KeptSession, SlotKind};
 use crate::login::make_gateway;
-use crate::message::take_tags;
+use crate::message::{COMMAND_PROPERTY, take_tags};
 use crate::profile::{Offline, Profile, Rights};
 use crate::user_name::{resolve_wildcards, user_of_device};
 
@@ -72,8 +73,11 @@ impl CheckedLogin {
         let rights = Rights::of_client(&active.profile, &device, &request.client_id)
             .inspect_err(record_refusal)?;
         let will = request.will.take();
-        let will = will.map(|will| check_will(will, &rights, &settings));
-        let will = will.transpose().inspect_err(record_refusal)?;
+        let will = will.map(|will| check_will(will, &rights, &settings, edge.client().level()));
+        let mut will = will.transpose().inspect_err(record_refusal)?;
+        if let Some(will) = &mut will {
+            active.profile.tag_reply(edge.client(), will);
+        }
         let module = active
             .profile
             .many_connections
@@ -85,7 +89,7 @@ impl CheckedLogin {
             will,
             module: module.transpose().inspect_err(record_refusal)?,
             profile: Arc::clone(&active.profile),
-            max_expiry: match active.profile.offline {
+            max_expiry: match active.profile.offline_at(edge.client().level()) {
                 Offline::None => Duration::ZERO,
                 Offline::Queue | Offline::Stream => {
                     Duration::from_secs(settings.mqtt.max_session_expiry_seconds.into())
@@ -187,6 +191,7 @@ impl Connection {
             replays: VecDeque::new(),
             may_have_more: true,
             window: Window::default(),
+            losses: Losses::new(),
             commands: Commands::default(),
             methods: PendingMethods::default(),
             desired_version: 0,
@@ -197,16 +202,31 @@ impl Connection {
     async fn claim_session(
         &mut self,
         clean_start: bool,
-        expiry: Duration,
+        mut expiry: Duration,
         profile: &str,
     ) -> Result<(), Refusal> {
-        if self.profile.offline == Offline::None {
+        let edge = self.hub.edge.clone();
+        let offline = self.profile.offline_at(edge.client().level());
+        if offline == Offline::None {
             return Ok(());
         }
-        let edge = self.hub.edge.clone();
-        let max_streams = self.hub.settings().mqtt.max_stream_sessions as usize;
-        let mut kept = KeptSession::new(edge, &self.session, expiry, self.can_share());
-        let stored = Box::pin(kept.claim(&self.session, clean_start, max_streams)).await?;
+        let slot = SlotKind::of(&self.profile);
+        if let Some(kind) = slot.filter(|_| !expiry.is_zero()) {
+            let limit = self.hub.settings().mqtt.max_stream_sessions as usize;
+            match Box::pin(self.hub.quota.acquire(&edge, kind, self.identity(), limit)).await {
+                Err(full)
+                    if kind == SlotKind::Default
+                        && full.code() == ErrorCode::IotHubQuotaExceeded =>
+                {
+                    self.note_refused_request(&full);
+                    expiry = Duration::ZERO;
+                }
+                acquired => acquired?,
+            }
+        }
+        let is_stream_mode = offline == Offline::Stream;
+        let mut kept = KeptSession::new(edge, &self.session, expiry, is_stream_mode, slot);
+        let stored = Box::pin(kept.claim(&self.session, clean_start)).await?;
         self.session_id = Some(kept.id);
         if kept.is_stored() {
             self.saver = Some(Saver::new(kept));
@@ -265,7 +285,12 @@ fn module_id(client_id: &str) -> Result<ModuleId, Refusal> {
     })
 }
 
-fn check_will(will: Will, rights: &Rights, settings: &Settings) -> Result<Publish, Refusal> {
+fn check_will(
+    will: Will,
+    rights: &Rights,
+    settings: &Settings,
+    level: Level,
+) -> Result<Publish, Refusal> {
     let mut publish = will.publish;
     take_tags(&mut publish);
     check_topic_name(&publish.topic, settings)
@@ -274,8 +299,13 @@ fn check_will(will: Will, rights: &Rights, settings: &Settings) -> Result<Publis
             Refusal::new(refusal.code(), format!("the will is refused: {refusal}"))
         })?;
     if command_targets(settings, &publish.topic).next().is_some() {
-        // Wills are never queued as commands. With QoS 0, a connected device receives the will from the log.
-        publish.qos = 0;
+        // Wills are never queued as commands. Release 0.7 delivers one from the log only if it has QoS 0.
+        if level >= Level::V0_8 {
+            let tag = (COMMAND_PROPERTY.to_owned(), WILL_TAG.to_owned());
+            publish.user_properties.push(tag);
+        } else {
+            publish.qos = 0;
+        }
     }
     Ok(publish)
 }

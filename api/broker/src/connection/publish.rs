@@ -70,6 +70,7 @@ impl Connection {
         self.check_profile()?;
         check_topic_name(&publish.topic, &settings)?;
         self.rights.check_publish(&publish.topic)?;
+        self.profile.tag_reply(self.hub.edge.client(), &mut publish);
         let topic: Box<str> = excerpt(&publish.topic).into();
         let retain = publish.retain;
         let queued = self.queue(publish, attempt, &settings).await;

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use crate::filter::Filter;
 use crate::kept::KeptReplay;
-use crate::message::{size_of_publish, take_tags};
+use crate::message::size_of_publish;
 use crate::profile::Rights;
 use crate::retained::{RetainedMessage, RetainedScan, ranges_of};
 use crate::subscription::{Cursors, SubscriptionOptions, is_before};
@@ -205,10 +205,9 @@ async fn read_chunk(scan: &mut RetainedScan, owners: &[usize]) -> Result<(Chunk,
     let mut chunk = Chunk::new();
     let mut bytes = 0;
     while bytes < CHUNK_BYTES {
-        let Some((range, mut message)) = scan.next_with_range().await? else {
+        let Some((range, message)) = scan.next_with_range().await? else {
             return Ok((chunk, true));
         };
-        take_tags(&mut message.publish);
         bytes += size_of_publish(&message.publish);
         chunk.push_back((owners[range], message));
     }

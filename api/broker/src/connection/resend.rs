@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use super::Connection;
 use super::outgoing::Content;
 use crate::kept::{KeptDelivery, Location};
+use crate::loss::Cause;
 use crate::message::{Message, is_expired, take_tags};
 use crate::profile::Rights;
 use crate::retained::RetainedScan;
@@ -44,7 +45,7 @@ impl Connection {
             let content = sequence
                 .and_then(|sequence| self.commands.held.get(&sequence))
                 .map(|held| Content::Direct(Arc::clone(&held.publish)))
-                .filter(|content| may_resend(&self.rights, &kept, content, now));
+                .filter(|content| obstacle(&self.rights, &kept, content, now).is_none());
             commands.extend(kept.command.filter(|_| content.is_some()));
             self.window.resume(kept, content);
         }
@@ -67,22 +68,44 @@ impl Connection {
         self.reading_resumed = None;
         let now = self.now();
         let next_save = self.next_save();
+        let mut losses = Vec::new();
         let find = |kept: &KeptDelivery| {
-            let content = contents.get(&position(&kept.location)?);
-            let content = content.filter(|content| may_resend(&self.rights, kept, content, now))?;
+            let Some(content) = contents.get(&position(&kept.location)?) else {
+                // A retained message that is gone has been replaced or deleted.
+                if matches!(kept.location, Location::Event(..)) {
+                    losses.push(Cause::Retention);
+                }
+                return None;
+            };
+            if let Some(cause) = obstacle(&self.rights, kept, content, now) {
+                losses.push(cause);
+                return None;
+            }
             if let Some(sequence) = kept.command {
                 self.commands.mark_sent(sequence);
             }
             Some(content.clone())
         };
         self.window.set_contents(find, next_save);
+        for cause in losses {
+            self.count_loss(None, cause);
+        }
     }
 }
 
-fn may_resend(rights: &Rights, kept: &KeptDelivery, content: &Content, now: Timestamp) -> bool {
+/// Returns why a message cannot be sent again, if there is a reason.
+fn obstacle(
+    rights: &Rights,
+    kept: &KeptDelivery,
+    content: &Content,
+    now: Timestamp,
+) -> Option<Cause> {
     let publish = content.publish();
+    if !rights.may_receive(&publish.topic) {
+        return Some(Cause::Refused);
+    }
     // A message no longer expires once it has been sent (MQTT-3.3.2-5, MQTT-4.3.3-7).
-    rights.may_receive(&publish.topic) && (kept.packet_id.is_some() || !is_expired(publish, now))
+    (kept.packet_id.is_none() && is_expired(publish, now)).then_some(Cause::MessageExpired)
 }
 
 fn position(location: &Location) -> Option<Position> {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use roost_edge::Refusal;
 use roost_model::Timestamp;
@@ -12,14 +11,10 @@ use super::Connection;
 use super::replay::Replay;
 use crate::filter::Filter;
 use crate::grant;
-use crate::kept::{KeptRights, StoredSession};
+use crate::kept::{self, KeptRights, StoredSession};
 use crate::message::Message;
 use crate::selection::select;
 use crate::subscription::{Cursors, SubscriptionOptions, clamp, is_before};
-use crate::template::DEVICE;
-
-/// For this long after a disconnect, a publisher may still store commands as if the device were connected.
-const DISCONNECT_MARGIN: Duration = Duration::from_secs(30);
 
 /// The events that were stored before a session resumed.
 #[derive(Debug)]
@@ -36,16 +31,19 @@ impl Backlog {
         is_before(&self.ends, message.partition, message.sequence)
     }
 
-    /// Returns whether the session was allowed to receive a message when it was published and, for a command, whether
-    /// its copy is still queued.
-    pub(super) fn allows(&self, message: &Message, command: Option<u64>) -> bool {
+    /// Returns whether the copy of a command was still queued.
+    pub(super) fn queues(&self, command: u64) -> bool {
+        self.commands.contains(&command)
+    }
+
+    /// Returns whether the session was allowed to receive a message when it was published.
+    pub(super) fn allows(&self, message: &Message) -> bool {
         let topic = &message.publish.topic;
         let rights = self
             .rights
             .iter()
             .find(|(_, until)| message.enqueued_at <= *until);
         rights.is_none_or(|(rights, _)| rights.may_receive(topic))
-            && command.is_none_or(|sequence| self.commands.contains(&sequence))
     }
 }
 
@@ -60,14 +58,10 @@ impl Connection {
         if let Some(session) = stored.id() {
             self.load_unreleased(session).await?;
         }
-        let disconnected_at = stored
-            .extension
-            .as_ref()
-            .filter(|previous| !previous.is_connected)
-            .map(|previous| previous.saved_at);
+        let resumed = self.resume_subscriptions(&stored.subscriptions, &stored.progress.cursors);
+        let ends = Box::pin(resumed).await?;
+        self.record_refused(&stored);
         let mut progress = stored.progress;
-        let ends =
-            Box::pin(self.resume_subscriptions(stored.subscriptions, &progress.cursors)).await?;
         let mut replay_ends = Arc::clone(&ends);
         for kept in progress.replays {
             if !kept.ends.is_empty() {
@@ -106,14 +100,7 @@ impl Connection {
         } else {
             BTreeSet::new()
         };
-        if let Some(subscriber) = &self.subscriber {
-            // Every command for an offline device has a copy in its queue.
-            if let Some(disconnected_at) = disconnected_at
-                && commands.is_empty()
-                && self.keeps_only_commands()
-            {
-                subscriber.skip_backlog_after(disconnected_at.saturating_add(DISCONNECT_MARGIN));
-            }
+        if self.subscriber.is_some() {
             self.backlog = Some(Box::new(Backlog {
                 ends,
                 commands,
@@ -122,7 +109,7 @@ impl Connection {
         }
         self.resume_deliveries(progress.deliveries);
         Box::pin(self.update_channels(&[])).await?;
-        if progress.cursors.is_empty() && self.is_kept() && self.subscriber.is_some() {
+        if progress.cursors.is_empty() && self.is_kept() && self.needs_cursors() {
             // A session that was stored in version 1 needs cursors now, because publishers rely on it to read the log.
             self.save(true).await?;
         }
@@ -135,9 +122,9 @@ impl Connection {
         &self,
         subscriptions: impl Iterator<Item = (&'a [Filter], SubscriptionOptions)>,
     ) -> EventSelection {
-        let keeps_qos_0 = self.can_share() && self.profile.queues_qos0();
+        let keeps_qos_0 = !self.merges_commands() && self.profile.queues_qos0();
         // A command, which is published with QoS 1 or 2, can wait for a subscription of any QoS.
-        let needs_all_filters = keeps_qos_0 || !self.can_share();
+        let needs_all_filters = keeps_qos_0 || self.merges_commands();
         let mut selection = EventSelection::default();
         for (parts, _) in subscriptions.filter(|(_, it)| needs_all_filters || it.qos > 0) {
             for part in parts {
@@ -151,23 +138,16 @@ impl Connection {
         selection
     }
 
-    /// Returns whether queued commands are the only messages that are kept while the client is offline.
-    fn keeps_only_commands(&self) -> bool {
-        // With `upgradeQos`, publishes of QoS 0 are kept too, and they are never queued.
-        if !self.merges_commands() || self.profile.upgrade_qos {
-            return false;
+    /// Records the loss of waiting messages, if the session has been resumed with other rights or fewer subscriptions.
+    fn record_refused(&self, stored: &StoredSession) {
+        let members = self.shared.iter().flat_map(|shared| &shared.members);
+        let has_all = self.subscriptions.len() + members.count() == stored.subscriptions.len();
+        let rights = stored.extension.as_ref().and_then(|it| it.rights.as_ref());
+        if has_all && rights.is_none_or(|rights| *rights == self.kept_rights()) {
+            return;
         }
-        let values = [(DEVICE, self.identity().device.as_str())];
-        let commands: Vec<Filter> = self
-            .profile
-            .commands
-            .iter()
-            .filter_map(|template| template.filter(&values))
-            .collect();
-        self.subscriptions
-            .iter()
-            .filter(|subscription| subscription.options.qos > 0)
-            .flat_map(|subscription| self.rights.restrict(&subscription.filter))
-            .all(|filter| commands.iter().any(|command| command.covers(&filter)))
+        let filters = self.subscriptions.iter().map(|it| it.filter.clone());
+        let (client, rights) = (self.hub.edge.client(), Arc::clone(&self.rights));
+        kept::record_refused(client, self.identity(), stored, rights, filters.collect());
     }
 }

@@ -170,6 +170,13 @@ impl Connection {
         KeptRights::new(allowed, denied)
     }
 
+    /// Returns whether any event can wait for the session. Otherwise it stores no cursors, and so holds no events.
+    pub(super) fn needs_cursors(&self) -> bool {
+        let keeps_any_qos = self.profile.queues_qos0() || self.merges_commands();
+        let mut subscriptions = self.subscriptions.iter();
+        subscriptions.any(|subscription| keeps_any_qos || subscription.options.qos > 0)
+    }
+
     fn progress(&self) -> Progress {
         if !self.is_kept() {
             return Progress::default();
@@ -180,6 +187,7 @@ impl Connection {
             cursors: self
                 .subscriber
                 .as_ref()
+                .filter(|_| self.needs_cursors())
                 .map(|subscriber| subscriber.cursors())
                 .unwrap_or_default(),
             deliveries,

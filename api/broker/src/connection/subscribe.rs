@@ -152,16 +152,16 @@ impl Connection {
     /// Restores the subscriptions of a kept session that the profile still allows. Returns each partition's end offset.
     pub(super) async fn resume_subscriptions(
         &mut self,
-        subscriptions: Vec<KeptSubscription>,
+        subscriptions: &[KeptSubscription],
         cursors: &[u64],
     ) -> Result<Cursors, Refusal> {
         let mut grants = GrantedFilters::default();
         let mut start_offsets = Vec::new();
         let mut refused = None;
-        for (index, kept) in subscriptions.into_iter().enumerate() {
+        for (index, kept) in subscriptions.iter().enumerate() {
             yield_periodically(index).await;
             match self.grant(&kept.filter, kept.options, &mut grants) {
-                Ok(_) => start_offsets.push(kept.from),
+                Ok(_) => start_offsets.push(&kept.from),
                 Err(refusal) => refused = Some(refusal),
             }
         }
@@ -175,7 +175,8 @@ impl Connection {
         let filters = grants.unshared_filters();
         let rewinds = !cursors.is_empty() && !filters.is_empty();
         if rewinds {
-            self.subscriber = Some(Subscriber::new(&self.hub.tails, true));
+            let identity = self.identity().clone();
+            self.subscriber = Some(Subscriber::new(&self.hub.tails, Some(identity)));
         } else {
             self.update_filters(&filters).await;
         }
@@ -195,7 +196,7 @@ impl Connection {
                     filter: grant.filter,
                     options: grant.options,
                     from: if rewinds {
-                        clamp(&from, &ends)
+                        clamp(from, &ends)
                     } else {
                         Arc::clone(&ends)
                     },
@@ -234,7 +235,8 @@ impl Connection {
             ))
         };
         if share.is_some() && !self.can_share() {
-            let problem = "a shared subscription requires a profile with \"offline\": \"stream\"";
+            let problem = "a shared subscription requires a profile with \"sharedSubscriptions\": true, \
+                which is the default with \"offline\": \"stream\"";
             return refuse(ErrorCode::InvalidOperation, problem);
         }
         if share.is_some() && !self.rights.covers(&filter) {
@@ -454,10 +456,10 @@ impl Connection {
             self.subscriber = None;
             return;
         }
-        let is_kept_session = self.is_kept();
+        let kept_session = self.is_kept().then(|| self.identity().clone());
         let subscriber = self
             .subscriber
-            .get_or_insert_with(|| Subscriber::new(&self.hub.tails, is_kept_session));
+            .get_or_insert_with(|| Subscriber::new(&self.hub.tails, kept_session));
         subscriber.set_filters(filters);
     }
 

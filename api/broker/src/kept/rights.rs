@@ -19,6 +19,14 @@ impl KeptRights {
         }
     }
 
+    /// Returns the parts of a filter that were allowed. They can include denied topics.
+    pub(super) fn restrict(&self, filter: &Filter) -> Vec<Filter> {
+        let allowed = self.allowed.iter();
+        allowed
+            .filter_map(|text| Filter::parse(text).ok()?.intersect(filter))
+            .collect()
+    }
+
     pub(crate) fn may_receive(&self, topic: &str) -> bool {
         any_matches(&self.allowed, topic) && !any_matches(&self.denied, topic)
     }

@@ -18,7 +18,7 @@ const MAX_PERMISSIONS: usize = 2000;
 /// Maximum size of a list's templates together. Each connection has a copy of them.
 const MAX_LIST_BYTES: usize = MAX_ENTRIES * MAX_TEMPLATE_BYTES;
 
-const FIELDS: [&str; 19] = [
+const FIELDS: [&str; 21] = [
     "description",
     "publish",
     "subscribe",
@@ -38,6 +38,8 @@ const FIELDS: [&str; 19] = [
     "queueWithoutSession",
     "maxQos2InFlight",
     "notices",
+    "sharedSubscriptions",
+    "replies",
 ];
 
 /// A validation error in a profile.
@@ -103,7 +105,8 @@ impl Profile {
             .methods
             .iter()
             .flat_map(|methods| [&methods.request, &methods.response]);
-        let mappings: [(&str, Vec<&Template>); 6] = [
+        let mappings: [(&str, Vec<&Template>); 7] = [
+            ("replies", self.replies.iter().collect()),
             ("commands", self.commands.iter().collect()),
             ("children", self.children.iter().collect()),
             ("notices", self.notices.iter().flatten().collect()),
@@ -161,7 +164,9 @@ impl Profile {
             "onDenied" => {
                 self.drops_denied = choice(value, &[("disconnect", false), ("drop", true)])?
             }
-            "queueQos0" => self.skips_qos0 = !read::<bool>(value)?,
+            "queueQos0" => self.queues_qos0 = Some(read(value)?),
+            "sharedSubscriptions" => self.can_share = Some(read(value)?),
+            "replies" => self.replies = mappings(&[DEVICE][..])?,
             "queueWithoutSession" => self.requires_session = !read::<bool>(value)?,
             "maxQos2InFlight" => self.qos_2_in_flight = Some(count(value, MAX_QOS_2_IN_FLIGHT)?),
             "commands" => self.commands = mappings(&[DEVICE][..])?,
@@ -181,7 +186,7 @@ impl Profile {
                     ("queue", Offline::Queue),
                     ("stream", Offline::Stream),
                 ];
-                self.offline = choice(value, &choices)?;
+                self.offline = Some(choice(value, &choices)?);
             }
             _ => {
                 return Err(match nearest(name, FIELDS, Reach::Related) {
@@ -194,7 +199,7 @@ impl Profile {
     }
 
     fn check_combinations(&self) -> Result<(), InvalidProfile> {
-        let queues = self.offline == Offline::Queue;
+        let queues = self.offline == Some(Offline::Queue);
         if !queues && !self.commands.is_empty() {
             return Err(invalid("commands", "requires \"offline\": \"queue\""));
         }
@@ -240,6 +245,9 @@ impl Profile {
         for desired in &self.desired {
             self.check_mapping("desired", desired, subscribe)?;
             refuse_wildcards(desired).map_err(|problem| invalid("desired", problem))?;
+        }
+        for reply in &self.replies {
+            self.check_mapping("replies", reply, publish)?;
         }
         for reported in &self.reported {
             self.check_mapping("reported", &reported.topic, publish)?;
@@ -406,6 +414,7 @@ fn methods(value: &Value) -> Result<Methods, String> {
 
 #[cfg(test)]
 mod tests {
+    use roost_model::Level;
     use serde_json::json;
 
     use super::*;
@@ -477,11 +486,22 @@ mod tests {
                 profile.queues_without_session(),
             ]
         };
-        let default = parse(json!({"createChildren": false}));
+        let default = parse(json!({"offline": "stream"}));
         assert_eq!(options(&default), [false, true, true]);
         let selected =
             parse(json!({"onDenied": "drop", "queueQos0": false, "queueWithoutSession": false}));
         assert_eq!(options(&selected), [true, false, false]);
+    }
+
+    #[test]
+    fn sessions_are_kept_by_default_without_qos_0_or_shared_subscriptions() {
+        let default = parse(json!({}));
+        assert_eq!(default.offline_at(Level::V0_7), Offline::None);
+        assert_eq!(default.offline_at(Level::V0_8), Offline::Stream);
+        assert!(!default.queues_qos0() && !default.can_share());
+        assert!(parse(json!({"sharedSubscriptions": true})).can_share());
+        assert!(parse(json!({"offline": "stream"})).can_share());
+        assert!(!parse(json!({"offline": "stream", "sharedSubscriptions": false})).can_share());
     }
 
     #[test]
@@ -501,7 +521,7 @@ mod tests {
     #[test]
     fn description_order_and_defaults_do_not_change_the_rules() {
         let profile = parse(json!({"publish": ["a", "b"]}));
-        let reworded = json!({"description": "x", "publish": ["b", "a"], "queueQos0": true});
+        let reworded = json!({"description": "x", "publish": ["b", "a"], "queueQos0": false});
         assert!(profile.has_same_rules(&parse(reworded)));
         assert!(!profile.has_same_rules(&parse(json!({"publish": ["a"]}))));
     }

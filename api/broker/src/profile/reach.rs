@@ -41,7 +41,7 @@ impl Profile {
     }
 }
 
-fn is_per_device(template: &Template) -> bool {
+pub(super) fn is_per_device(template: &Template) -> bool {
     template.has(DEVICE) || template.as_str().contains(USER)
 }
 

@@ -7,7 +7,7 @@ use bincode::{Decode, Encode};
 use roost_actors::HubClient;
 use roost_edge::Refusal;
 use roost_model::document::{Document, DocumentKind, InvalidDocument};
-use roost_model::{DeviceId, ETag, ErrorCode, Precondition, shorten};
+use roost_model::{DeviceId, ETag, ErrorCode, Level, Precondition, shorten};
 
 use super::Profile;
 use super::built_in::BUILT_IN;
@@ -134,6 +134,11 @@ pub async fn put_profile(
         .check_patterns()
         .and_then(|()| profile.check_paths(&client.limits()))
         .map_err(|error| invalid(error.to_string()))?;
+    for field in ["sharedSubscriptions", "replies"] {
+        if profile.to_json().get(field).is_some() {
+            client.require_level(Level::V0_8, &format!("profiles with {field:?}"))?;
+        }
+    }
     let limit = client.mqtt_settings().max_profiles as usize;
     let stored = client.document_versions::<StoredProfile>();
     if stored.len() >= limit && stored.iter().all(|(other, ..)| other != name) {

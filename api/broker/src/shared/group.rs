@@ -64,7 +64,16 @@ pub(super) struct Assignment {
 impl Group {
     /// Returns `true` if the sessions of all members have expired.
     pub(super) fn is_expired(&self, now: Timestamp) -> bool {
-        self.members.values().all(|member| member.kept_until <= now)
+        self.expires_at() <= now
+    }
+
+    pub(super) fn expires_at(&self) -> Timestamp {
+        let expiries = self.members.values().map(|member| member.kept_until);
+        expiries.max().unwrap_or_default()
+    }
+
+    pub(super) fn has_holder(&self) -> bool {
+        self.leases.iter().any(|lease| lease.holder.is_some())
     }
 
     pub(super) fn cursors(&self) -> Vec<u64> {

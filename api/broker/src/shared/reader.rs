@@ -5,16 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roost_actors::HubClient;
+use roost_actors::{HubClient, Recipient};
 use roost_model::PartitionId;
 use roost_model::plain::EventSelection;
 use tokio::time::Instant;
 
 use super::Join;
 use super::group::Report;
+use crate::loss::{Cause, count_deleted};
 use crate::message::Message;
 use crate::selection::select;
-use crate::tail::{POLL_TIMEOUT, follower_from, has_gap, starts_added_partition};
+use crate::tail::{POLL_TIMEOUT, follower_from};
 use crate::task::{self, Task};
 
 /// How long a member that releases a partition waits for outstanding acknowledgements.
@@ -23,8 +24,6 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// A message of a shared subscription.
 #[derive(Debug)]
 pub(crate) struct SharedMessage {
-    /// The subscription's full name, `$share/NAME/FILTER`.
-    pub(crate) name: Arc<str>,
     pub(crate) message: Box<Message>,
     pub(crate) ack_handle: AckHandle,
 }
@@ -32,6 +31,8 @@ pub(crate) struct SharedMessage {
 /// Holds the group's cursor back until its message is acknowledged.
 #[derive(Debug)]
 pub(crate) struct AckHandle {
+    /// The subscription's full name, `$share/NAME/FILTER`.
+    pub(crate) name: Arc<str>,
     progress: Arc<Mutex<Progress>>,
     sequence: u64,
 }
@@ -136,12 +137,8 @@ async fn read(
         let Ok(page) = follower.next_page(POLL_TIMEOUT).await else {
             continue;
         };
-        let subscription = &*join.name;
-        if starts_added_partition(&client, next) {
-            tracing::info!(subscription, %partition, "a shared subscription starts at the earliest event of an added partition");
-        } else if has_gap(&page, next) {
-            tracing::warn!(subscription, %partition, "events expired before a shared subscription read them");
-        }
+        let deleted = count_deleted(&client, partition, next, &page).await;
+        Cause::Retention.record(&client, Recipient::SharedSubscription(&join.name), deleted);
         for event in &page.events {
             let message = Message::of(partition, event);
             let Some(message) =
@@ -157,9 +154,9 @@ async fn read(
                 return;
             }
             permit.send(SharedMessage {
-                name: Arc::clone(&join.name),
                 message: Box::new(message.with_copied_payload()),
                 ack_handle: AckHandle {
+                    name: Arc::clone(&join.name),
                     progress: Arc::clone(&progress),
                     sequence,
                 },

@@ -5,22 +5,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_actors::EventPage;
+use roost_actors::{EventPage, Recipient};
 use roost_edge::Refusal;
 use roost_model::pool::PoolPermit;
 use roost_model::{ErrorCode, PartitionId, SequenceNumber, Timestamp};
 use tokio::time::sleep;
 
 use super::feed::Feed;
-use super::{Tails, follower_from, has_gap, starts_added_partition};
+use super::{Tails, follower_from};
 use crate::filter::any_matches;
+use crate::loss::{Cause, count_deleted};
 use crate::message::Message;
 use crate::metrics;
 
 /// Starts the catch-up task for a feed (a subscriber's queue) that has just fallen behind. The task ends when no
 /// partition is behind.
 pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
-    let permit = if feed.is_kept_session {
+    let permit = if feed.kept_session.is_some() {
         None
     } else {
         match tails
@@ -49,13 +50,11 @@ async fn catch_up(tails: &Tails, feed: &Feed) {
         let Some((page, permit)) = read_page(tails, feed, partition, cursor).await else {
             return;
         };
-        if starts_added_partition(&tails.client, cursor) {
-            tracing::info!(%partition, "a kept session starts at the earliest event of an added partition");
-        } else if has_gap(&page, cursor) {
-            if !feed.is_kept_session {
-                return feed.fail(too_slow("events expired before they were delivered"));
-            }
-            tracing::warn!(%partition, cursor, "events expired before a kept session read them");
+        let deleted = count_deleted(&tails.client, partition, cursor, &page).await;
+        if let Some(identity) = &feed.kept_session {
+            Cause::Retention.record(&tails.client, Recipient::Session(identity), deleted);
+        } else if deleted > 0 {
+            return feed.fail(too_slow("events expired before they were delivered"));
         }
         if append(tails, feed, partition, cursor, &page) {
             return;
@@ -154,10 +153,6 @@ fn append(
         .backlog_ends
         .get(usize::from(partition.get()))
         .copied();
-    let next = match end.zip(state.backlog_until) {
-        Some((end, until)) if time > until => next.max(end),
-        _ => next,
-    };
     state.advance(partition, next, time);
     feed.arrived.notify_one();
     let tail = hub.positions.get(&partition);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use roost_edge::Refusal;
 use roost_model::plain::EventSelection;
-use roost_model::{PartitionId, Timestamp};
+use roost_model::{Identity, PartitionId, Timestamp};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use crate::filter::Filter;
@@ -22,8 +22,8 @@ const MIN_READ_AHEAD_BYTES: usize = 32 << 10;
 /// A bounded queue. Messages that do not fit stay in the log, and are read again from a cursor in `lagging`.
 #[derive(Debug)]
 pub(super) struct Feed {
-    /// Whether the feed belongs to a kept session, which needs no permit to fall behind and continues after a gap.
-    pub(super) is_kept_session: bool,
+    /// The kept session that the feed belongs to. It needs no permit to fall behind, and continues after a gap.
+    pub(super) kept_session: Option<Identity>,
     pub(super) state: Mutex<FeedState>,
     pub(super) arrived: Notify,
     pub(super) drained: Notify,
@@ -46,8 +46,6 @@ pub(super) struct FeedState {
     /// The events before `backlog_ends` that the session can receive. Subscriptions that are added later begin after
     /// those offsets.
     pub(super) backlog_selection: Option<Arc<EventSelection>>,
-    /// The time after which the backlog has nothing for the subscriber, if known.
-    pub(super) backlog_until: Option<Timestamp>,
     /// The partitions that the subscriber reads by itself, each with its next event.
     pub(super) lagging: BTreeMap<PartitionId, u64>,
     /// For each partition, the first event that a tail may add, and a watermark: no unread event is older.
@@ -61,9 +59,9 @@ pub(super) struct FeedState {
 }
 
 impl Feed {
-    pub(super) fn new(is_kept_session: bool) -> Self {
+    pub(super) fn new(kept_session: Option<Identity>) -> Self {
         Self {
-            is_kept_session,
+            kept_session,
             state: Mutex::default(),
             arrived: Notify::new(),
             drained: Notify::new(),
@@ -291,7 +289,7 @@ mod tests {
 
     #[test]
     fn a_message_waits_for_older_messages_from_a_lagging_partition() {
-        let feed = Feed::new(true);
+        let feed = Feed::new(None);
         feed.mark_lagging(PartitionId(1), 0);
         feed.offer(&message(0, 0, 10));
         feed.offer(&message(0, 1, 30));
@@ -309,10 +307,10 @@ mod tests {
         let page: Vec<_> = (0..1000).map(|sequence| message(0, sequence, 10)).collect();
         let bytes = page.len() * page[0].size();
         let budget = Arc::new(Semaphore::new(bytes));
-        let stalled = Feed::new(true);
+        let stalled = Feed::new(None);
         assert!(stalled.state.lock().push_page(&page, &budget).is_none());
 
-        let feed = Feed::new(true);
+        let feed = Feed::new(None);
         feed.mark_lagging(PartitionId(0), 0);
         let push = || {
             feed.state
@@ -337,7 +335,7 @@ mod tests {
 
     #[test]
     fn a_partition_keeps_its_order_and_a_barrier_holds_back_later_events() {
-        let feed = Feed::new(false);
+        let feed = Feed::new(None);
         for (partition, sequence, time) in [(0, 0, 20), (0, 1, 15), (1, 0, 10)] {
             feed.offer(&message(partition, sequence, time));
         }

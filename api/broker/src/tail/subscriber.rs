@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use roost_edge::Refusal;
 use roost_model::plain::EventSelection;
-use roost_model::{PartitionId, Timestamp};
+use roost_model::{Identity, PartitionId};
 
 use super::feed::Feed;
 use super::{Tails, catch_up};
@@ -22,9 +22,9 @@ pub(crate) struct Subscriber {
 }
 
 impl Subscriber {
-    /// Creates a subscriber without filters. Set `is_kept_session` if the subscriber belongs to a kept session.
-    pub(crate) fn new(tails: &Arc<Tails>, is_kept_session: bool) -> Self {
-        let feed = Arc::new(Feed::new(is_kept_session));
+    /// Creates a subscriber without filters.
+    pub(crate) fn new(tails: &Arc<Tails>, kept_session: Option<Identity>) -> Self {
+        let feed = Arc::new(Feed::new(kept_session));
         let mut state = tails.state.lock();
         let id = state.next_feed;
         state.next_feed += 1;
@@ -60,11 +60,6 @@ impl Subscriber {
         if was_live && !cursors.is_empty() {
             catch_up::start(&self.tails, &self.feed);
         }
-    }
-
-    /// Stops reading each partition's backlog at the first page that ends after `time`.
-    pub(crate) fn skip_backlog_after(&self, time: Timestamp) {
-        self.feed.state.lock().backlog_until = Some(time);
     }
 
     /// Replaces the filters, which must lie within the subscriber's rights.

@@ -222,7 +222,7 @@ impl Plain {
                 );
                 self.connection
                     .note_refused_request(&Refusal::new(ErrorCode::MessageTooLarge, reason));
-                self.connection.reject(outgoing.acknowledgement);
+                self.connection.reject(outgoing);
                 // A resent QoS 2 message is replaced by its PUBREL.
                 self.write_handshakes(link);
                 continue;

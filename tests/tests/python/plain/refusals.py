@@ -184,6 +184,13 @@ def limits_are_refused_with_quota_exceeded(hub):
     raw.subscribe("limited/x", "limited/y").expect(SUBACK, 0x97, "max_subscriptions")
     hub.run("hub", "set", "mqtt.max_subscriptions=default", "mqtt.max_message_bytes=default")
     hub.client(app, client_id="kept", expiry=60, connack=0x97)
+    # The limit refuses no client whose profile leaves `offline` unset.
+    hub.client(name, client_id="kept", expiry=60).close()
+    assert hub.client(name, client_id="kept", clean=False).present
+    hub.profile("limited-many", subscribe="limited/#", connections="many")
+    many = hub.device("limited-many", "limited-many")
+    equal(hub.client(many, client_id="kept", expiry=60).granted.SessionExpiryInterval, 0)
+    hub.trouble(many, "max_stream_sessions")
     hub.run("hub", "set", "mqtt.max_retained_topics=10000", "mqtt.max_stream_sessions=default")
 
 

@@ -1,6 +1,7 @@
 """Wills, the options of MQTT 5, kept sessions, shared subscriptions and slow subscribers."""
 
 import queue
+import subprocess
 import threading
 
 from harness import TIMEOUT, equal, properties, until
@@ -79,6 +80,67 @@ def a_stream_session_gets_what_was_published_while_it_was_away(hub):
     reader.close()
     assert not hub.client(user, client_id="reader", clean=True).present
     assert not hub.client(user, client_id="reader", clean=False, expiry=60).present
+
+
+def a_session_is_kept_by_default_and_past_a_full_queue(hub):
+    app = hub.client(hub.device("sixty-app", "backend"))
+    own = "sixty/{device}"
+    hub.profile("sixty", subscribe=own, offline="queue", commands=own)
+    for name, topic in [
+        (hub.device("sixty-device", "device"), "sixty-device/set"),
+        (hub.device("sixty-tasmota", "tasmota"), "cmnd/sixty-tasmota/Dimmer"),
+        (hub.device("sixty-queue", "sixty"), "sixty/sixty-queue"),
+    ]:
+        device = hub.client(name, version=3, client_id=name, clean=False)
+        device.subscribe(topic)
+        device.close()
+        for number in range(60):
+            app.publish(topic, number)
+        app.publish(topic, "QoS 0", qos=0)
+        app.publish(topic, "end")
+        reader = ["-c", "-i", name, "-q", "1", "-t", topic, "-C", "61", "-W", str(TIMEOUT)]
+        got = subprocess.check_output(hub.tool("mosquitto_sub", name, *reader, node=1), text=True)
+        equal(got.split("\n"), [*map(str, range(60)), "end", ""])
+        equal(hub.run("c2d", "dead-letters", name, "--json").strip(), "")
+
+
+def a_will_on_the_topic_of_a_command_waits_with_its_qos(hub):
+    own = "bereft/{device}"
+    hub.profile("bereft", subscribe=own, offline="queue", commands=own)
+    name, user = hub.device("bereft", "bereft"), hub.device("bereft-app", "backend")
+    device, watcher = hub.client(name, client_id=name, expiry=600), hub.client(user)
+    for client in (device, watcher):
+        client.subscribe("bereft/bereft")
+    device.close()
+    hub.client(user, will=("bereft/bereft", "gone", 1)).drop()
+    equal(watcher.expect("bereft/bereft", "gone").qos, 1)
+    equal(hub.client(name, client_id=name, clean=False).expect("bereft/bereft", "gone").qos, 1)
+
+
+def only_a_requested_and_allowed_session_is_kept(hub):
+    hub.profile("unkept", subscribe="{device}/#", offline="none")
+    for name, clean in [(hub.device("unkept", "unkept"), False), (hub.device("unasked", "device"), True)]:
+        device = hub.client(name, version=3, client_id=name, clean=clean)
+        device.subscribe(f"{name}/set")
+        device.close()
+        assert not hub.client(name, version=3, client_id=name, clean=False).present
+
+
+def shared_subscriptions_are_a_grant_of_their_own(hub):
+    cases = [
+        ({}, 0x9E),
+        ({"sharedSubscriptions": True}, 1),
+        ({"offline": "stream"}, 1),
+        ({"offline": "stream", "sharedSubscriptions": False}, 0x9E),
+    ]
+    for number, (fields, code) in enumerate(cases):
+        name = f"sharing-{number}"
+        hub.profile(name, publish="{device}/#", subscribe="{device}/#", **fields)
+        client = hub.client(hub.device(name, name))
+        equal(client.subscribe(f"$share/g/{name}/x"), code)
+        if code == 1:
+            client.publish(f"{name}/x", "shared")
+            client.expect(f"{name}/x", "shared")
 
 
 def commands_wait_in_the_queue_of_a_sleeping_device(hub):
@@ -163,6 +225,10 @@ STORIES = [
     a_delayed_will_waits_and_a_resumed_session_cancels_it,
     the_properties_and_options_of_mqtt_5_are_kept,
     a_stream_session_gets_what_was_published_while_it_was_away,
+    a_session_is_kept_by_default_and_past_a_full_queue,
+    a_will_on_the_topic_of_a_command_waits_with_its_qos,
+    only_a_requested_and_allowed_session_is_kept,
+    shared_subscriptions_are_a_grant_of_their_own,
     commands_wait_in_the_queue_of_a_sleeping_device,
     a_command_waits_for_a_matching_filter,
     members_of_a_shared_subscription_divide_the_publishers,

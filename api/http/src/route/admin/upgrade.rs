@@ -94,8 +94,7 @@ fn profile_changes(hub: &Edge) -> Result<Vec<UpgradeChange>, ApiError> {
     let mut changes = Vec::new();
     for named in roost_broker::iter_profiles(hub.client()) {
         let named = named?;
-        if named.profile.drops_denied() {
-            let text = "an MQTT 3.1.1 publish past a limit closes the connection, instead of being acknowledged and dropped";
+        for text in named.profile.upgrade_changes() {
             changes.push(change(hub, &format!("profile {}", named.name), text));
         }
     }

@@ -19,7 +19,8 @@ const BUILT_IN_ETAG: &str = "built-in";
 
 /// A profile. It also has those of the following fields that are set: `description`, `publish`, `subscribe`,
 /// `connections`, `offline`, `commands`, `upgradeQos`, `reported`, `desired`, `methods`, `children`, `createChildren`,
-/// `denyPublish`, `denySubscribe`, `onDenied`, `queueQos0`, `queueWithoutSession`, `maxQos2InFlight`, `notices`.
+/// `denyPublish`, `denySubscribe`, `onDenied`, `queueQos0`, `queueWithoutSession`, `maxQos2InFlight`, `notices`,
+/// `sharedSubscriptions`, `replies`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = MqttProfile))]
