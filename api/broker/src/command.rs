@@ -7,13 +7,14 @@ mod tag;
 use roost_actors::HubClient;
 use roost_edge::Refusal;
 use roost_model::plain::{Publish, TOPIC_PROPERTY};
-use roost_model::{DeviceId, ErrorCode, Event, Identity};
+use roost_model::{ErrorCode, Event, Identity};
 
 pub(crate) use self::enqueue::enqueue_commands;
 pub(crate) use self::inbox::{Command, Commands, MAX_HELD};
 pub(crate) use self::tag::{Tag, WILL_TAG};
 use crate::filter::{check_topic, excerpt};
 use crate::hub::Settings;
+use crate::login::profile_of;
 use crate::message::to_publish;
 use crate::profile::{Rights, get_profile};
 
@@ -55,17 +56,6 @@ pub async fn check_command(
         Err(invalid(format!(
             "must match a template in \"subscribe\" of the profile {name:?}"
         )))
-    }
-}
-
-pub(crate) async fn profile_of(
-    client: &HubClient,
-    device: &DeviceId,
-) -> Result<Option<String>, Refusal> {
-    match client.login(device).await {
-        Ok(view) => Ok(view.login.and_then(|login| login.profile)),
-        Err(error) if error.code() == ErrorCode::DeviceNotFound => Ok(None),
-        Err(error) => Err(error.into()),
     }
 }
 

@@ -184,3 +184,15 @@ pub async fn read_logins(
     }
     Ok(logins)
 }
+
+/// Returns the name of a device's profile, if the device exists and has one.
+pub(crate) async fn profile_of(
+    client: &HubClient,
+    device: &DeviceId,
+) -> Result<Option<String>, Refusal> {
+    match client.login(device).await {
+        Ok(view) => Ok(view.login.and_then(|login| login.profile)),
+        Err(error) if error.code() == ErrorCode::DeviceNotFound => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}

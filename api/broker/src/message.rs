@@ -6,8 +6,10 @@ use roost_model::event::EventKind;
 use roost_model::plain::Publish;
 use roost_model::{Event, Identity, PartitionId, SystemProperty, Timestamp};
 
-use crate::profile::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
-
+/// The first level of the topics on which the hub delivers its own events.
+pub(crate) const HUB_EVENTS_LEVEL: &str = "$roost";
+/// The first level of the topics on which the hub delivers the telemetry of IoT Hub devices.
+pub(crate) const TELEMETRY_LEVEL: &str = "devices";
 /// The property that links the event of a command to its queued copy, or marks a reply. Clients can neither set nor
 /// see it.
 pub(crate) const COMMAND_PROPERTY: &str = "mqtt-command";

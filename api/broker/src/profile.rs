@@ -16,7 +16,6 @@ use serde_json::Value;
 pub use self::parse::InvalidProfile;
 pub use self::rights::Rights;
 pub use self::rights::is_reserved_topic;
-pub(crate) use self::rights::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
 pub(crate) use self::store::copy_rules_for;
 pub(crate) use self::store::profile_versions;
 pub use self::store::{NamedProfile, delete_profile, get_profile, iter_profiles, put_profile};

@@ -9,11 +9,12 @@ use roost_model::plain::Publish;
 use roost_model::throttle::OperationClass;
 use roost_model::{Acknowledge, DeviceId, ErrorCode, Identity, Level, Timestamp};
 
+use super::command_targets;
 use super::tag::Tag;
-use super::{command_targets, profile_of};
 use crate::filter::{Filter, excerpt};
 use crate::hub::Settings;
 use crate::kept::StoredSession;
+use crate::login::profile_of;
 use crate::message::{COMMAND_PROPERTY, take_tags};
 use crate::profile::Profile;
 

@@ -7,8 +7,8 @@ use roost_actors::{HubClient, Recipient};
 use roost_model::Identity;
 
 use super::stored::StoredSession;
-use crate::command::profile_of;
 use crate::filter::{Filter, any_matches};
+use crate::login::profile_of;
 use crate::loss::{Cause, Unread};
 use crate::message::Message;
 use crate::profile::{Rights, get_profile};

@@ -6,13 +6,9 @@ use roost_model::{DeviceId, ErrorCode};
 
 use super::Profile;
 use crate::filter::{Filter, excerpt};
+use crate::message::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
 use crate::template::{DEVICE, Template};
 use crate::user_name::user_of_device;
-
-/// The first level of the topics on which the hub delivers its own events.
-pub(crate) const HUB_EVENTS_LEVEL: &str = "$roost";
-/// The first level of the topics on which the hub delivers the telemetry of IoT Hub devices.
-pub(crate) const TELEMETRY_LEVEL: &str = "devices";
 
 /// A profile's topic templates, with a device's id substituted for the placeholders.
 #[derive(Debug, Clone)]
