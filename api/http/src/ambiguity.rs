@@ -17,7 +17,7 @@ const CONDITIONS: [&str; 4] = [
 /// The error for a subtraction that is also a valid path.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{text} is ambiguous: write {name} for a name with a hyphen, or {subtraction} for a subtraction"
+    "the hyphen in {text} is ambiguous: write {name} for a name with a hyphen, or {subtraction} for a subtraction"
 )]
 pub struct AmbiguousQuery {
     text: String,

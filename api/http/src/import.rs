@@ -14,6 +14,7 @@ mod lines;
 mod logins;
 mod new_keys;
 mod options;
+mod parsed_line;
 mod preview;
 mod reader;
 mod removed_tags;
@@ -36,9 +37,9 @@ use crate::login_guard::LoginGuard;
 pub(crate) use logins::PendingLogins;
 use options::ImportParams;
 pub(crate) use options::Options;
+pub(crate) use parsed_line::{ParsedLine, operation, resolve_line};
 pub(crate) use reader::{Content, Item, Reader};
 use report::Reports;
-pub(crate) use work::{ParsedLine, operation, resolve_line};
 
 /// The number of request body chunks buffered ahead of the import task.
 const BUFFERED_CHUNKS: usize = 16;

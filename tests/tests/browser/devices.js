@@ -121,21 +121,12 @@ const STORIES = {
     assert.deepEqual((await hub.call("GET", "/devices/valve's")).parentScopes ?? [], []);
   },
 
-  async "a module is created, given other credentials, and deleted"({ hub, tab }) {
-    const read = async () => (await hub.call("GET", "/devices/pump-1/modules/meter")).authentication.symmetricKey;
-    await tab.go("devices/pump-1/modules");
-    await tab.push("Add module");
-    await submit(tab, "Add", { "Module id": "meter" });
-    await tab.getByRole("link", { name: "meter" }).click();
-    await tab.getByRole("heading", { name: "meter" }).waitFor();
-    const before = await read();
-    await tab.push("Replace keys");
-    await submit(tab, "Replace", { Key: "swap" });
-    assert.equal((await read()).primaryKey, before.secondaryKey);
-
+  async "a device's modules get new keys once none of its credentials remains"({ hub, tab }) {
     const key = (byte) => Buffer.alloc(32, byte).toString("base64");
-    const original = (await hub.call("GET", "/devices/pump-1")).authentication;
-    await tab.go("devices/pump-1");
+    const read = async () => (await hub.call("GET", "/devices/host-1/modules/meter")).authentication.symmetricKey;
+    await hub.call("PUT", "/devices/host-1", {});
+    await hub.call("PUT", "/devices/host-1/modules/meter", {});
+    await tab.go("devices/host-1");
     for (const [button, confirmation, values, isReplaced] of [
       ["Replace keys", "Replace", { Key: "secondary" }, false],
       ["Replace keys", "Replace", { Key: "both" }, true],
@@ -149,10 +140,21 @@ const STORIES = {
       await submit(tab, confirmation, values);
       assert.equal((await read()).primaryKey !== old.primaryKey, isReplaced, JSON.stringify(values));
     }
-    await hub.call("POST", "/devices", [{ id: "pump-1", importMode: "update", authentication: original }]);
+    await tab.go("devices");
+    await hub.call("POST", "/devices", [{ id: "host-1", importMode: "delete" }]);
+  },
+
+  async "a module is created, given other credentials, and deleted"({ hub, tab }) {
+    const read = async () => (await hub.call("GET", "/devices/pump-1/modules/meter")).authentication.symmetricKey;
     await tab.go("devices/pump-1/modules");
+    await tab.push("Add module");
+    await submit(tab, "Add", { "Module id": "meter" });
     await tab.getByRole("link", { name: "meter" }).click();
     await tab.getByRole("heading", { name: "meter" }).waitFor();
+    const before = await read();
+    await tab.push("Replace keys");
+    await submit(tab, "Replace", { Key: "swap" });
+    assert.equal((await read()).primaryKey, before.secondaryKey);
     await tab.push("Edit");
     await submit(tab, "Save", { Credential: "certificateAuthority" });
     await tab.sees("X.509 certificate from a CA");
@@ -257,6 +259,7 @@ const STORIES = {
       await tab.push("Import");
       await tab.getByLabel("File", { exact: true }).setInputFiles({ name: "old.csv", mimeType: "text/csv", buffer });
       await tab.getByLabel("Enable devices and replace credentials").setChecked(isForced);
+      await tab.push("Dry run");
       await tab.push("Import", tab.getByRole("dialog"));
       await tab.sees(result);
       await tab.push("Close");

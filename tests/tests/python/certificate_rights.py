@@ -199,7 +199,7 @@ class Story(IssuingHub):
         replace(moving, host="north.local").check_connects()
         self.roost("device", "revoke-certificates", "moving")
         refused(5, replace(moving, host="north.local").connect)
-        refused(401, moving.register, None)
+        refused(401002, moving.register, None)
         north.roost("device", "revoke-certificates", "moving")
 
         print("earlier certificates that no longer register are no obstacle")

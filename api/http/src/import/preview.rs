@@ -21,9 +21,9 @@ use tokio::sync::mpsc;
 
 use super::feed::BodyError;
 use super::options::ImportParams;
+use super::parsed_line::{ParsedLine, operation, resolve_line};
 use super::reader::{Content, Item, Reader};
 use super::rollback::RollbackGuard;
-use super::work::{ParsedLine, operation, resolve_line};
 use crate::dto::{FieldEffect, ImportAction, ImportReport, ImportTotals, UncheckedIds};
 use crate::error::ApiError;
 use crate::offload;

@@ -16,7 +16,7 @@ use roost_model::{
 };
 use tokio::time::Instant;
 
-use super::work::ParsedLine;
+use super::parsed_line::ParsedLine;
 use crate::error::ApiError;
 
 /// The number of lines whose stored identities are read together.
