@@ -9,7 +9,7 @@ use tokio_rustls::server::TlsStream;
 
 use crate::error::ConnectionError;
 use crate::fetch::Fetcher;
-use crate::frame::{Frames, MAX_REQUEST_BYTES};
+use crate::frame::{Frames, MAX_REQUEST_BYTES, check_size};
 use crate::groups::GroupCall;
 use crate::request::{self, Header, Request};
 use crate::response::{self, Response, encode};
@@ -62,7 +62,9 @@ impl Connection<'_> {
 
     async fn serve_request(&mut self, socket: &mut Socket) -> Result<(), ConnectionError> {
         let frame = timeout(IDLE_TIMEOUT, socket.read(MAX_REQUEST_BYTES)).await;
-        let (header, request) = request::decode(frame.map_err(|_| ConnectionError::Idle)??)?;
+        let frame = frame.map_err(|_| ConnectionError::Idle)??;
+        check_size(&frame)?;
+        let (header, request) = request::decode(frame)?;
         metrics::requested(header.api);
         let response = tokio::select! {
             biased;

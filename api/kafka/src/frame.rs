@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use kafka_protocol::messages::ApiKey;
 use roost_edge::TimeSlice;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufWriter};
 use tokio::time::timeout;
@@ -13,8 +14,11 @@ use crate::response::Response;
 
 /// The maximum size of a request before authentication.
 pub(crate) const MAX_ANONYMOUS_BYTES: usize = 16 << 10;
-/// The maximum size of a request. The decoder may reserve an array element for each byte.
-pub(crate) const MAX_REQUEST_BYTES: usize = 256 << 10;
+/// The maximum size of a request with a client's own data: 1 MiB of records, assignments or the metadata of commits, and
+/// the fields around them.
+pub(crate) const MAX_REQUEST_BYTES: usize = (1024 + 64) << 10;
+/// The maximum size of any other request. The decoder may reserve an array element for each byte.
+const MAX_LISTS_BYTES: usize = 256 << 10;
 
 const LENGTH_BYTES: usize = 4;
 const READ_BYTES: usize = 4 << 10;
@@ -94,6 +98,26 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Frames<S> {
             _ => Ok(()),
         }
     }
+}
+
+/// Refuses a frame that is too large for its API.
+pub(crate) fn check_size(frame: &[u8]) -> Result<(), ConnectionError> {
+    use ApiKey::{JoinGroup, OffsetCommit, Produce, SyncGroup};
+    let api = frame
+        .first_chunk()
+        .map(|key| ApiKey::try_from(i16::from_be_bytes(*key)));
+    if frame.len() <= MAX_LISTS_BYTES
+        || matches!(
+            api,
+            Some(Ok(Produce | OffsetCommit | JoinGroup | SyncGroup))
+        )
+    {
+        return Ok(());
+    }
+    Err(ConnectionError::FrameSize {
+        length: frame.len() as u32,
+        limit: MAX_LISTS_BYTES,
+    })
 }
 
 async fn unless_stalled(

@@ -173,6 +173,15 @@ def group_ids_and_commits_have_exact_limits(hub):
         equal(client.committed("old"), {0: offset})
 
 
+def one_commit_has_the_longest_metadata_for_the_most_partitions(hub):
+    client = connect(hub.create_hub("wide.local", partitions=128))
+    partitions = [{"index": index, "offset": 0, "metadata": "m" * 4096} for index in range(128)]
+    response = client.call("OffsetCommit", group="wide", member="", topics=[{"name": "wide", "partitions": partitions}])
+    equal({partition.error for partition in response.topics[0].partitions}, {0})
+    stored = client.call("OffsetFetch", group="wide").topics[0].partitions
+    equal([partition.metadata for partition in stored], ["m" * 4096] * 128)
+
+
 STORIES = [
     a_classic_group_refuses_outdated_members_and_expires_silent_ones,
     consumer_members_join_and_leave_without_missing_an_event,
@@ -181,4 +190,5 @@ STORIES = [
     kcat_continues_from_the_commits_of_its_group,
     a_consumer_group_moves_a_partition_only_after_its_release,
     group_ids_and_commits_have_exact_limits,
+    one_commit_has_the_longest_metadata_for_the_most_partitions,
 ]

@@ -44,7 +44,8 @@ def a_bad_frame_closes_its_connection(hub):
             assert plain.makefile("rb").read()[:1] in (b"", b"\x15"), "expected at most a TLS alert"
     for open_connection, data, reason in [
         (Connection, encode("i", (16 << 10) + 1), "FrameSize"),
-        (connect, encode("i", (256 << 10) + 1), "FrameSize"),
+        (connect, encode("i", (1088 << 10) + 1), "FrameSize"),
+        (connect, frame(3, 1, bytes(256 << 10)), "FrameSize"),
         (Connection, encode("i", -1), "FrameSize"),
         (connect, frame(3, 1, encode("i", 2**31 - 1)), "Malformed"),
         (connect, frame(1, 5, b"\0"), "Malformed"),
@@ -60,7 +61,7 @@ def a_bad_frame_closes_its_connection(hub):
     assert '"clientId":"wire"' in hub.request("GET", "/admin/events?category=Connections&last=1&text=Malformed")[1]
     # These frames have exactly the largest size.
     equal(Connection(hub).call("SaslHandshake", mechanism="x" * ((16 << 10) - 16)).error, 33)
-    topics = bystander.select(0, records=bytes((256 << 10) - 40 - len(TOPIC)))
+    topics = bystander.select(0, records=bytes((1088 << 10) - 40 - len(TOPIC)))
     equal(first_partition(bystander.call("Produce", acks=1, topics=topics)).error, 29)
 
 
