@@ -18,6 +18,7 @@ import apache_kafka
 import brokers
 import databases
 import files
+import nats_releases
 import variants
 import webhook
 from server import Missing
@@ -48,7 +49,10 @@ KINDS = {
     "self-signed-postgresql": variants.SelfSignedPostgres,
     "pgbouncer": variants.PgBouncer,
     "nginx": variants.Nginx,
+    "classic-rabbitmq": variants.ClassicRabbit,
     "small-rabbitmq": variants.SmallRabbit,
+    "tls-first-nats": nats_releases.TlsFirstNats,
+    **nats_releases.CLUSTERS,
 }
 
 

@@ -140,14 +140,19 @@ class Mosquitto(Target):
     def prepare(self):
         from paho.mqtt.client import Client
 
-        self.arrivals, subscribed = [], threading.Event()
+        self.arrivals = []
         self.client = Client()
         self.sign_in()
-        self.client.on_subscribe = lambda *_: subscribed.set()
         self.client.on_message = lambda _client, _data, message: self.arrivals.append(message)
         self.client.connect(self.host, self.port, keepalive=600)
-        self.client.subscribe("iot/+", qos=0)
         self.client.loop_start()
+        self.subscribe("iot/+")
+
+    def subscribe(self, topics):
+        """Adds a subscription."""
+        subscribed = threading.Event()
+        self.client.on_subscribe = lambda *_: subscribed.set()
+        self.client.subscribe(topics, qos=0)
         assert subscribed.wait(90)
 
     def sign_in(self):

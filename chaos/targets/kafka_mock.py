@@ -221,7 +221,8 @@ class Connection:
             code = NO_SASL if not password else 0 if body.sized(2) == b"PLAIN" else UNSUPPORTED_MECHANISM
             return struct.pack(">h", code) + array([string(b"PLAIN")])
         if body.sized(4).split(b"\0")[-1].decode() != password:
-            return struct.pack(">h", LOGIN_FAILED) + string(b"Authentication failed") + bytes(12)
+            # The bytes are null, as those of Event Hubs.
+            return struct.pack(">h", LOGIN_FAILED) + string(b"Authentication failed") + struct.pack(">iq", -1, 0)
         self.session_end = time.monotonic() + SESSION_MILLISECONDS / 1000
         return struct.pack(">hhiq", 0, -1, 0, SESSION_MILLISECONDS)
 

@@ -287,6 +287,17 @@ class PlainInflux(databases.Influx):
         return [fault({"url": self.url().replace("db=", "bucket=")}, "InternalError", "database is required")]
 
 
+class ClassicRabbit(brokers.Rabbit):
+    """Its queue is a classic one. Arrivals also have the field `content_type` of AMQP 0-9-1."""
+
+    def prepare(self) -> None:
+        self.channel().queue_declare("events", durable=True, arguments={"x-queue-type": "classic"})
+
+    def note(self, properties: Any, body: bytes) -> None:
+        properties.headers["content_type"] = properties.content_type
+        super().note(properties, body)
+
+
 class SmallRabbit(brokers.Rabbit):
     """Without TLS. Its queue holds five messages, rejects further ones, and is emptied twice a second."""
 

@@ -16,11 +16,13 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use reqwest::{Client, RequestBuilder, StatusCode};
+use roost_actors::HubClient;
 use roost_actors::sink::{
     AcceptingSince, Destination, MuteSource, Report, Sink, SinkError, Step, Verdict,
 };
 use roost_model::routing::{Endpoint, FailureKind, RoutedMessage, Subject as _};
 use roost_model::{HubName, Timestamp};
+use roost_service::prelude::*;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
@@ -57,6 +59,8 @@ pub(crate) struct Settings {
 
 struct Alertmanager {
     hub: HubName,
+    /// Has the secrets that warnings must not show.
+    endpoint: Endpoint,
     instances: Vec<Instance>,
     /// The state in which each instance may be sent cleared alarms.
     may_resolve: Vec<AcceptingSince>,
@@ -105,6 +109,7 @@ impl Settings {
             .map(|(url, client)| Instance::start(Arc::clone(&settings), client, url.clone()));
         Ok(Box::new(Alertmanager {
             hub: to.hub.clone(),
+            endpoint: to.endpoint.clone(),
             instances: instances.collect(),
             may_resolve: Vec::new(),
             are_all_up: true,
@@ -114,10 +119,11 @@ impl Settings {
         }))
     }
 
-    /// Posts an empty list to each instance, which makes it check the path and the credentials, and reads its silences.
+    /// Posts an empty list to each instance, which makes it check the path and the credentials, and checks its silences.
     pub(crate) async fn probe(
         self,
         hub: &HubName,
+        client: Option<HubClient>,
         dialer: &Dialer,
         report: &mut Report,
     ) -> Result<(), SinkError> {
@@ -150,12 +156,12 @@ impl Settings {
         }
         let mut silences = Arc::new(self).silences(&clients, hub);
         silences.retain(|it| accepting.contains(&it.url));
-        for warning in join_all(silences.iter().map(Silences::probe))
-            .await
-            .into_iter()
-            .flatten()
-        {
-            report.warn(Step::Right, warning, &["url"]);
+        let (mutes, now) = client
+            .map(|client| (client.alarm_mutes(), client.now()))
+            .unwrap_or_default();
+        let probes = Vec::from_iter(silences.iter().map(|it| it.probe(&mutes, now)));
+        for warning in join_all(probes).await.into_iter().flatten() {
+            report.warn(Step::Right, warning, &[]);
         }
         Ok(())
     }
@@ -325,7 +331,8 @@ impl Sink for Alertmanager {
     }
 
     fn take_warnings(&mut self) -> Vec<String> {
-        std::iter::from_fn(|| self.warnings.as_mut()?.try_recv().ok()).collect()
+        let warnings = std::iter::from_fn(|| self.warnings.as_mut()?.try_recv().ok());
+        warnings.map(|it| self.endpoint.redact(&it)).collect()
     }
 
     fn allow_resolving(&mut self, instances: &[AcceptingSince]) {

@@ -129,6 +129,18 @@ pub(crate) async fn post(
     is_accepted: fn(StatusCode) -> bool,
     now: Timestamp,
 ) -> Verdict {
+    post_and_read(request, is_accepted, now)
+        .await
+        .err()
+        .unwrap_or(Verdict::Accepted)
+}
+
+/// Like [`post`], but returns the start of the response's body instead of `Accepted`.
+pub(crate) async fn post_and_read(
+    request: RequestBuilder,
+    is_accepted: fn(StatusCode) -> bool,
+    now: Timestamp,
+) -> Result<String, Verdict> {
     let deadline = Deadline::start();
     let sent = async {
         request
@@ -136,10 +148,7 @@ pub(crate) async fn post(
             .await
             .map_err(|error| transient(error.without_url()))
     };
-    let response = match deadline.run(sent).await {
-        Ok(response) => response,
-        Err(failure) => return Verdict::Failed(failure),
-    };
+    let response = deadline.run(sent).await.map_err(Verdict::Failed)?;
     let status = response.status();
     let header = |name| {
         response
@@ -160,29 +169,29 @@ pub(crate) async fn post(
     // Read the body on success too, so that the connection can be reused.
     let content = deadline
         .run(async { Ok(read_body_prefix(response).await) })
-        .await;
+        .await
+        .unwrap_or_default();
     if is_accepted(status) {
-        return Verdict::Accepted;
+        return Ok(content);
     }
-    let content = content.unwrap_or_default();
     let cause = Cause::find(&content, RESPONSE_CAUSES);
     let reason = match content.trim() {
         "" => format!("HTTP {status}{note}"),
         content => format!("HTTP {status}{note}: {content}"),
     };
     let kind = match status.as_u16() {
-        400 | 413 | 422 => return Verdict::Refused(reason, cause),
+        400 | 413 | 422 => return Err(Verdict::Refused(reason, cause)),
         401 | 403 => FailureKind::Unauthorized,
         200..400 | 404 | 410 => FailureKind::NotFound,
         408 | 504 => FailureKind::Timeout,
         429 | 503 => FailureKind::Throttled,
         _ => FailureKind::InternalError,
     };
-    Verdict::Failed(SinkError {
+    Err(Verdict::Failed(SinkError {
         retry_after,
         cause,
         ..SinkError::new(kind, reason)
-    })
+    }))
 }
 
 /// Reads a body of at most `max_bytes`.
@@ -213,7 +222,7 @@ fn parse_retry_after(value: &str, now: Timestamp) -> Option<Duration> {
 }
 
 /// Reads the start of the body. Truncation is marked with `…`, so that redaction recognizes a truncated secret.
-async fn read_body_prefix(mut response: Response) -> String {
+pub(crate) async fn read_body_prefix(mut response: Response) -> String {
     let mut bytes = Vec::new();
     while bytes.len() < MAX_ERROR_BODY_BYTES
         && let Ok(Some(chunk)) = response.chunk().await

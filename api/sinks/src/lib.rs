@@ -43,16 +43,17 @@ mod template;
 mod test_slots;
 mod tls;
 mod transport;
+mod upgrade;
 mod webhook;
 
 use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
-use roost_actors::Hubs;
 use roost_actors::sink::{
     Confinement, Connector, Destination, ObjectStore, ProviderRequest, Report, Sink, SinkError,
     SiteBody, SiteCall, SiteFailure,
 };
+use roost_actors::{HubClient, Hubs};
 use roost_model::Timestamp;
 use roost_model::routing::{Endpoint, EndpointType, Failure, FailureKind};
 
@@ -63,12 +64,13 @@ pub use files::BlockingBucket;
 use invalid::InvalidSetting;
 pub use otlp::{InvalidOtlpConfig, OtlpConfig, OtlpExporter};
 pub use tls::TrustedCertificates;
+use upgrade::Upgrade;
 
 /// Opens a sink for any kind of endpoint.
 #[derive(Debug)]
 pub struct Sinks {
     config: RoutingConfig,
-    /// The node's hubs, needed by endpoints that write to their hub's own file store.
+    /// The node's hubs, for their file stores, their mutes and the cluster's level.
     hubs: OnceLock<Hubs>,
     test_slots: test_slots::TestSlots,
     sites: site::SiteClients,
@@ -97,9 +99,13 @@ impl Sinks {
         }
     }
 
-    /// Lets `hub://` endpoints write to the files of their hubs. Call it once the hubs have started.
+    /// Gives endpoints access to their hubs. Call it once the hubs have started.
     pub fn attach(&self, hubs: &Hubs) {
         self.hubs.get_or_init(|| hubs.clone());
+    }
+
+    fn hub_of(&self, destination: &Destination) -> Option<HubClient> {
+        Some(self.hubs.get()?.named(destination.hub.as_str())?.hub())
     }
 
     fn parse(&self, kind: EndpointType, endpoint: &Endpoint) -> Result<Settings, InvalidSetting> {
@@ -129,25 +135,21 @@ impl Sinks {
     ) -> Result<Box<dyn Sink>, SinkError> {
         let dialer = &Dialer::new(&self.config, confinement).await;
         let settings = self.parse(destination.kind, &destination.endpoint)?;
+        let hub = self.hub_of(destination);
         let opening: BoxFuture<'_, _> = match settings {
             Settings::Webhook(settings) => return settings.connect(destination, dialer),
             Settings::Alertmanager(settings) => return settings.connect(destination, dialer),
             Settings::Influxdb(settings) => return settings.connect(dialer),
             Settings::Kafka(settings) => Box::pin(settings.connect(destination, dialer)),
             Settings::Files(settings) => {
-                let hub = self
-                    .hubs
-                    .get()
-                    .and_then(|hubs| hubs.named(destination.hub.as_str()));
-                Box::pin(settings.create(
-                    destination,
-                    dialer,
-                    confinement,
-                    hub.map(|system| system.hub()),
-                ))
+                Box::pin(settings.create(destination, dialer, confinement, hub))
             }
-            Settings::Postgresql(settings) => Box::pin(settings.connect(destination, dialer)),
-            Settings::Mqtt(settings) => Box::pin(settings.connect(destination, dialer)),
+            Settings::Postgresql(settings) => {
+                Box::pin(settings.connect(destination, dialer, Upgrade(hub)))
+            }
+            Settings::Mqtt(settings) => {
+                Box::pin(settings.connect(destination, dialer, Upgrade(hub)))
+            }
             Settings::Amqp(settings) => Box::pin(settings.connect(destination, dialer)),
             Settings::Nats(settings) => Box::pin(settings.connect(destination, dialer)),
         };

@@ -25,6 +25,7 @@ use crate::metered::{Meter, Metered};
 use crate::template::Template;
 use crate::tls::{self, Stream, Tls};
 use crate::transport::Transport;
+use crate::upgrade::Upgrade;
 use packet::Reason;
 
 /// Maximum number of unacknowledged messages. Matches Mosquitto's default for outgoing messages.
@@ -42,6 +43,8 @@ pub(crate) struct Settings {
     topic: Template,
     /// Whether a message is a JSON record, or just its body.
     sends_records: bool,
+    /// Whether a message counts as delivered only if the broker has a subscriber for it.
+    needs_subscriber: bool,
 }
 
 struct MqttSink {
@@ -52,6 +55,7 @@ struct MqttSink {
     meter: Meter,
     version: Version,
     limits: BrokerLimits,
+    upgrade: Upgrade,
 }
 
 impl Settings {
@@ -92,6 +96,15 @@ impl Settings {
                 "must have at most 65,535 bytes",
             ));
         }
+        let needs_subscriber = match parameter(&url, "subscribers").as_deref() {
+            None | Some("required") => true,
+            Some("optional") => false,
+            Some(other) => {
+                let reason =
+                    format!("unknown subscribers {other:.64}: expected required or optional");
+                return Err(invalid("url", reason));
+            }
+        };
         Ok(Self {
             server: Server::of(&url, if is_secure { 8883 } else { 1883 }),
             tls: Tls::parse_if(is_secure, endpoint)?,
@@ -100,6 +113,7 @@ impl Settings {
             password: endpoint.password.clone(),
             topic: Template::parse("topic", endpoint.topic.as_deref(), "/+#")?,
             sends_records: endpoint.encoding.is_some(),
+            needs_subscriber,
         })
     }
 
@@ -113,7 +127,7 @@ impl Settings {
         dialer: &Dialer,
         report: &mut Report,
     ) -> Result<(), SinkError> {
-        Box::pin(self.connect(destination, dialer)).await?;
+        Box::pin(self.connect(destination, dialer, Upgrade::default())).await?;
         report.pass(Step::Login, "the broker accepts the connection");
         report.skip(
             Step::Right,
@@ -126,6 +140,7 @@ impl Settings {
         self,
         destination: &Destination,
         dialer: &Dialer,
+        upgrade: Upgrade,
     ) -> Result<Box<dyn Sink>, SinkError> {
         // Every leader uses the same client id, so that the broker disconnects the previous leader.
         let client_id = match &self.client_id {
@@ -164,11 +179,10 @@ impl Settings {
             });
             match connack {
                 Ok(Some((Reason::SUCCESS, limits))) if limits.has_qos_1 => {
-                    let settings = self;
-                    let hub = destination.hub.clone();
                     return Ok(Box::new(MqttSink {
-                        settings,
-                        hub,
+                        settings: self,
+                        hub: destination.hub.clone(),
+                        upgrade,
                         stream,
                         incoming,
                         meter,
@@ -223,6 +237,7 @@ impl MqttSink {
         verdicts: &mut Vec<Verdict>,
     ) -> Result<(), SinkError> {
         let window = self.limits.receive_maximum.min(WINDOW);
+        let needs_subscriber = self.settings.needs_subscriber && self.upgrade.is_finished();
         let mut in_flight = 0;
         let mut out = BytesMut::new();
         loop {
@@ -272,7 +287,7 @@ impl MqttSink {
                     if let Some(pending @ Verdict::Unsent) =
                         verdicts.get_mut(usize::from(id).wrapping_sub(1))
                     {
-                        *pending = verdict(Reason(code));
+                        *pending = verdict(Reason(code), needs_subscriber);
                         in_flight -= 1;
                     }
                 }
@@ -328,8 +343,13 @@ impl Sink for MqttSink {
     }
 }
 
-fn verdict(reason: Reason) -> Verdict {
+fn verdict(reason: Reason, needs_subscriber: bool) -> Verdict {
     match reason {
+        Reason::NO_SUBSCRIBERS if needs_subscriber => {
+            let reason = "the broker has no subscriber for its topic, and discards it; \
+                          if that is intended, add ?subscribers=optional to the url";
+            Verdict::Refused(reason.to_owned(), None)
+        }
         Reason::SUCCESS | Reason::NO_SUBSCRIBERS => Verdict::Accepted,
         // Authorization is per topic, so the refusal may concern only one device.
         Reason::NOT_AUTHORIZED | Reason::INVALID_TOPIC | Reason::INVALID_PAYLOAD => {

@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 
 use futures::future::BoxFuture;
 use roost_actors::sink::{Destination, Report, Sink, SinkError, Step, Verdict};
-use roost_model::headers::{global_id, has_prefix, headers};
+use roost_model::headers::{global_id, headers};
 use roost_model::routing::{Endpoint, FailureKind, RoutedMessage};
 use roost_model::{HubName, Timestamp};
 
@@ -23,12 +23,14 @@ use crate::tls::Tls;
 use crate::transport::Transport;
 use connection::{Connection, Reply};
 use login::Login;
-use protocol::{PublishResponse, is_header_name};
+use protocol::{PublishResponse, push_header};
 
 const DEFAULT_PORT: u16 = 4222;
 const WINDOW: usize = 256;
-const ID_HEADER: &str = "Nats-Msg-Id";
-/// Carries the id instead if the stream refuses it without having the message. It is no longer, so the message still fits.
+/// The header by which a stream recognizes duplicates.
+pub(crate) const ID_HEADER: &str = "Nats-Msg-Id";
+/// Replaces [`ID_HEADER`] when a message is sent again because its id [is blocked](PublishResponse::is_id_blocked).
+/// Streams ignore it. The name is shorter than the one it replaces, so the message stays within `max_payload`.
 const UNCHECKED_ID_HEADER: &str = "Roost-Id";
 
 pub(crate) struct Settings {
@@ -134,25 +136,23 @@ impl Settings {
     }
 }
 
-/// Encodes the headers, omitting names that NATS cannot carry and `Nats-*` names, which would let a device control the
-/// stream.
+/// Encodes the headers, with the id in `id_header`.
 ///
 /// Streams deduplicate across subjects, so the id includes the endpoint. Its timestamp distinguishes events of an
 /// earlier hub with the same name. Without an endpoint, the id has the format of release 0.2.
 pub(crate) fn header_block(
+    id_header: &str,
     hub: &HubName,
     endpoint: Option<&str>,
     message: &RoutedMessage,
 ) -> String {
-    let mut block = format!("NATS/1.0\r\n{ID_HEADER}: {}", global_id(hub, message));
+    let mut block = format!("NATS/1.0\r\n{id_header}: {}", global_id(hub, message));
     if let Some(endpoint) = endpoint {
         let _ = write!(block, "/{endpoint}/{}", message.enqueued_at.as_millis());
     }
     block += "\r\n";
     for (name, value) in headers(hub, message) {
-        if is_header_name(name) && !has_prefix(name, "nats-") {
-            let _ = write!(block, "{name}: {}\r\n", value.replace(['\r', '\n'], " "));
-        }
+        push_header(&mut block, name, &value);
     }
     block + "\r\n"
 }
@@ -168,7 +168,7 @@ impl JetStream {
         let mut without_id = HashSet::new();
         self.connection.begin_batch();
         for (index, message) in batch.iter().enumerate() {
-            let headers = header_block(&self.hub, self.endpoint.as_deref(), message);
+            let headers = header_block(ID_HEADER, &self.hub, self.endpoint.as_deref(), message);
             let size = headers.len() + message.event.body.len();
             let limit = self.connection.max_payload;
             if size > limit {
@@ -198,8 +198,8 @@ impl JetStream {
             if response.as_ref().is_ok_and(PublishResponse::is_id_blocked)
                 && without_id.insert(index)
             {
-                let headers = header_block(&self.hub, self.endpoint.as_deref(), message);
-                let headers = headers.replacen(ID_HEADER, UNCHECKED_ID_HEADER, 1);
+                let endpoint = self.endpoint.as_deref();
+                let headers = header_block(UNCHECKED_ID_HEADER, &self.hub, endpoint, message);
                 self.connection
                     .publish(&subject(), index, &headers, &message.event.body);
             } else {

@@ -143,15 +143,22 @@ impl OtlpExporter {
             .headers(self.headers.clone())
             .json(&body);
         let count = operations.len() as u64;
-        let reason = match http::post(request, |status| status.is_success(), hub.now()).await {
-            Verdict::Accepted => {
-                if self.last_error.take().is_some() {
+        let sent = http::post_and_read(request, |status| status.is_success(), hub.now());
+        let reason = match sent.await {
+            Ok(response) => {
+                let rejected = rejected_records(&response).min(count);
+                if rejected > 0 {
+                    self.warn(
+                        &response,
+                        "the OpenTelemetry collector rejected some records",
+                    );
+                } else if self.last_error.take().is_some() {
                     tracing::info!("the OpenTelemetry collector accepts the feed again");
                 }
-                count_exported(count, 0);
+                count_exported(count - rejected, rejected);
                 return Ok(());
             }
-            Verdict::Failed(failure)
+            Err(Verdict::Failed(failure))
                 if !matches!(
                     failure.kind,
                     FailureKind::Unauthorized | FailureKind::NotFound
@@ -163,10 +170,8 @@ impl OtlpExporter {
                 );
                 return Err(failure);
             }
-            Verdict::Failed(SinkError { reason, .. })
-            | Verdict::Refused(reason, _)
-            | Verdict::Unfit(reason) => reason,
-            Verdict::Unsent => String::new(),
+            Err(Verdict::Failed(SinkError { reason, .. }) | Verdict::Refused(reason, _)) => reason,
+            Err(_) => String::new(),
         };
         // The protocol forbids sending a refused request again.
         self.warn(
@@ -183,4 +188,11 @@ impl OtlpExporter {
             self.last_error = Some(reason.to_owned());
         }
     }
+}
+
+/// Returns the number of records that a successful response reports as rejected. It may be a number or a string.
+fn rejected_records(response: &str) -> u64 {
+    let response: serde_json::Value = serde_json::from_str(response).unwrap_or_default();
+    let count = &response["partialSuccess"]["rejectedLogRecords"];
+    (count.as_u64().or_else(|| count.as_str()?.parse().ok())).unwrap_or(0)
 }

@@ -22,6 +22,7 @@ use crate::dial::Dialer;
 use crate::failure::transient;
 use crate::metered::{Meter, Metered};
 use crate::transport::Transport;
+use crate::upgrade::Upgrade;
 use error::{cause, failure, is_row_error, is_value_error, reason};
 pub(crate) use settings::Settings;
 use table::{BodyFormat, Table};
@@ -32,6 +33,7 @@ struct Postgres {
     table: Table,
     bisector: BatchBisector,
     meter: Meter,
+    upgrade: Upgrade,
     /// The error that closed the connection. The client's own error omits the cause.
     connection_error: watch::Receiver<Option<SinkError>>,
     /// The task that drives the connection. Dropping it closes the connection, even in the middle of a statement.
@@ -51,11 +53,19 @@ impl Settings {
         report: &mut Report,
     ) -> Result<(), SinkError> {
         let table = self.table.clone();
-        let mut sink = Box::pin(self.connect(destination, dialer)).await?;
+        let mut sink = Box::pin(self.open(destination, dialer, Upgrade::default())).await?;
         report.pass(Step::Login, "the server accepts the login");
         sink.send(&[], Timestamp(0)).await?;
         report.pass(Step::Target, format!("the table {table} has the columns"));
         report.pass(Step::Right, "the user may insert");
+        let obstacles = sink
+            .table
+            .obstacles(true)
+            .await
+            .map_err(|error| sink.failure(&error))?;
+        if let Some(names) = obstacles.names.filter(|_| !obstacles.is_readable) {
+            report.warn(Step::Right, read_requirement(&names), &[]);
+        }
         report.skip(
             Step::Message,
             "constraints and triggers apply only to a row",
@@ -67,7 +77,17 @@ impl Settings {
         self,
         destination: &Destination,
         dialer: &Dialer,
+        upgrade: Upgrade,
     ) -> Result<Box<dyn Sink>, SinkError> {
+        Ok(Box::new(self.open(destination, dialer, upgrade).await?))
+    }
+
+    async fn open(
+        self,
+        destination: &Destination,
+        dialer: &Dialer,
+        upgrade: Upgrade,
+    ) -> Result<Postgres, SinkError> {
         let mut connector = MakeRustlsConnect::new(self.tls.config());
         let connector = MakeTlsConnect::<Metered<TcpStream>>::make_tls_connect(
             &mut connector,
@@ -90,13 +110,14 @@ impl Settings {
                 }
             }
         };
-        Ok(Box::new(Postgres {
+        Ok(Postgres {
             table: Table::new(client, self.table, destination),
             bisector: BatchBisector::new(BATCH_ROWS),
             meter,
+            upgrade,
             connection_error,
             _connection: JoinSet::from_iter([drive]),
-        }))
+        })
     }
 }
 
@@ -116,28 +137,37 @@ impl Postgres {
             Err(error) => return Err(self.failure(&error)),
         };
         let mut verdicts = self.bisector.record_verdict(batch.len(), Verdict::Accepted);
-        if count < batch.len() as u64
-            && let Some(index) = self
-                .table
-                .other_unique_index()
-                .await
-                .map_err(|error| self.failure(&error))?
-        {
-            let stored = self.table.stored(batch).await.map_err(|error| {
-                let mut failure = self.failure(&error);
-                failure.reason += &format!(
-                    "; the index {index} may have caused rows to be skipped; to distinguish them from duplicates, the user needs \
-                     SELECT on hub, partition, sequence and enqueued_at"
-                );
-                failure
-            })?;
-            for (verdict, message) in verdicts.iter_mut().zip(batch) {
-                if !stored.contains(&message.sequence) {
-                    *verdict = Verdict::Unfit(format!("duplicate key in the unique index {index}"));
-                }
-            }
+        if count < batch.len() as u64 {
+            self.mark_skipped(batch, &mut verdicts).await?;
         }
         Ok(verdicts)
+    }
+
+    /// Changes the verdicts of the messages whose rows were skipped although they are not duplicates.
+    async fn mark_skipped(
+        &self,
+        batch: &[RoutedMessage],
+        verdicts: &mut [Verdict],
+    ) -> Result<(), SinkError> {
+        let obstacles = self.table.obstacles(self.upgrade.is_finished()).await;
+        let obstacles = obstacles.map_err(|error| self.failure(&error))?;
+        let names = match &obstacles.names {
+            Some(names) => names,
+            // Even a serial column can conflict, if its sequence was reset.
+            None if obstacles.is_readable => "a unique index",
+            None => return Ok(()),
+        };
+        let stored = self.table.stored(batch).await.map_err(|error| {
+            let mut failure = self.failure(&error);
+            failure.reason += &format!("; {}", read_requirement(names));
+            failure
+        })?;
+        for (verdict, message) in verdicts.iter_mut().zip(batch) {
+            if !stored.contains(&message.sequence) {
+                *verdict = Verdict::Unfit(format!("{names} has skipped its row"));
+            }
+        }
+        Ok(())
     }
 
     fn failure(&self, error: &Error) -> SinkError {
@@ -148,6 +178,13 @@ impl Postgres {
             .filter(|_| error.is_closed());
         connection_error.unwrap_or_else(|| failure(error))
     }
+}
+
+fn read_requirement(obstacles: &str) -> String {
+    format!(
+        "{obstacles} can skip rows; to distinguish those from duplicates, the user needs \
+         SELECT on hub, partition, sequence and enqueued_at of all rows"
+    )
 }
 
 impl Sink for Postgres {

@@ -124,7 +124,8 @@ impl Test<'_> {
                 Box::pin(async { Ok(()) })
             }
             Settings::Alertmanager(settings) => {
-                Box::pin(settings.probe(&destination.hub, dialer, report))
+                let client = self.sinks.hub_of(destination);
+                Box::pin(settings.probe(&destination.hub, client, dialer, report))
             }
             Settings::Influxdb(settings) => Box::pin(settings.probe(dialer, report)),
             Settings::Kafka(settings) => Box::pin(settings.probe(destination, dialer, report)),

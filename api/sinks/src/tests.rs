@@ -128,6 +128,11 @@ fn an_influxdb_point_has_flattened_fields_and_keeps_strings_as_strings() {
         named.contains(r#" deviceId_="probe 7",site_=1 "#),
         "{named}"
     );
+    let clashing = line(r#"{"a":{"b":1},"a.b":2,"time":3,"time_":4,"x\n":5,"x_":6}"#).unwrap();
+    assert!(
+        clashing.contains(" a.b=1,a.b_=2,time_=3,time__=4,x_=5,x__=6 "),
+        "{clashing}"
+    );
     let long = line(r#"{"a":[89490200001234567890],"s":"\"89490200001234567890"}"#).unwrap();
     assert!(
         long.contains(r#",a.0_text="89490200001234567890",s="\"89490200001234567890" "#),
@@ -141,17 +146,24 @@ fn a_device_cannot_spoof_system_or_nats_headers() {
         ("IoTHub-Connection-Module-Id", "m"),
         ("roost-event-id", "x"),
         ("Nats-Rollup", "all"),
-        ("a:b", "x"),
+        ("a:b ü", "x Nats-Rollup:all Nats-bus"),
         ("lane", "a\r\nb"),
     ];
-    let headers = nats::header_block(&hub(), Some("bus"), &message("d", &forged, "{}"));
+    let headers = nats::header_block(
+        nats::ID_HEADER,
+        &hub(),
+        Some("bus"),
+        &message("d", &forged, "{}"),
+    );
     let mut lines: Vec<_> = headers.trim_end().lines().collect();
     lines.sort();
     assert_eq!(
         lines,
         [
             "NATS/1.0",
+            "Nats%2DRollup: all",
             "Nats-Msg-Id: hub.example/2-3000009/bus/1500",
+            "a%3Ab%20%C3%BC: x Nats%2DRollup:all Nats-bus",
             "content-encoding: utf-8",
             "content-type: application/json",
             "iothub-connection-device-id: d",
@@ -166,7 +178,7 @@ fn a_device_cannot_spoof_system_or_nats_headers() {
 
 #[test]
 fn ids_keep_the_form_of_release_0_2_where_that_is_unique() {
-    let headers = nats::header_block(&hub(), None, &message("d", &[], "{}"));
+    let headers = nats::header_block(nats::ID_HEADER, &hub(), None, &message("d", &[], "{}"));
     assert!(headers.contains("\nNats-Msg-Id: hub.example/2-3000009\r\n"));
     let [consecutive, one, other] = [[7, 8, 9], [7, 8, 10], [7, 9, 10]]
         .map(|batch| webhook::batch_suffix(&batch.map(SequenceNumber)));

@@ -15,9 +15,9 @@ use rustls::client::danger::ServerCertVerifier;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
+use tokio_rustls::{Connect, TlsConnector};
 
 use crate::dial::{Dialer, Server};
 use crate::failure::{cause_of, describe};
@@ -145,20 +145,44 @@ impl Tls {
         server: &Server,
         stream: TcpStream,
     ) -> Result<Box<dyn Stream>, SinkError> {
+        finish_handshake(server, self.begin_handshake(server, stream).await?).await
+    }
+
+    /// Sends the ClientHello, and reads nothing. The caller can read a plaintext greeting before it calls
+    /// [`finish_handshake`].
+    pub(crate) async fn begin_handshake<S: Stream>(
+        &self,
+        server: &Server,
+        stream: S,
+    ) -> Result<Box<Connect<S>>, SinkError> {
         let name =
             ServerName::try_from(server.host.clone()).map_err(|error| invalid("url", error))?;
-        match TlsConnector::from(Arc::clone(&self.0))
-            .connect(name, stream)
-            .await
-        {
-            Ok(stream) => Ok(Box::new(stream)),
-            Err(error) => Err(SinkError::new(
-                FailureKind::Transient,
-                format!("TLS with {server}: {}", describe(&error)),
-            )
-            .with_cause(cause_of(&error))),
+        let mut hello = Vec::new();
+        let connector = TlsConnector::from(Arc::clone(&self.0));
+        let mut handshake = Box::new(connector.connect_with(name, stream, |session| {
+            // Writing to a Vec cannot fail.
+            let _ = session.write_tls(&mut hello);
+        }));
+        if let Some(stream) = Connect::get_mut(&mut handshake) {
+            let written = stream.write_all(&hello).await;
+            written.map_err(|error| failure(server, &error))?;
         }
+        Ok(handshake)
     }
+}
+
+pub(crate) async fn finish_handshake<S: Stream + 'static>(
+    server: &Server,
+    handshake: Box<Connect<S>>,
+) -> Result<Box<dyn Stream>, SinkError> {
+    Ok(Box::new(
+        handshake.await.map_err(|error| failure(server, &error))?,
+    ))
+}
+
+pub(crate) fn failure(server: &Server, error: &std::io::Error) -> SinkError {
+    let reason = format!("TLS with {server}: {}", describe(error));
+    SinkError::new(FailureKind::Transient, reason).with_cause(cause_of(error))
 }
 
 fn certificates(

@@ -10,8 +10,7 @@ use tokio::time::timeout;
 use url::Url;
 
 use crate::dial::{Dialer, Server};
-use crate::failure::{cause_of, describe};
-use crate::tls::Tls;
+use crate::tls::{self, Tls};
 
 /// Only this many servers of a list are checked.
 const MAX_SERVERS: usize = 16;
@@ -80,9 +79,7 @@ impl Transport {
             if let Ok(Err(error)) = read
                 && error.kind() == std::io::ErrorKind::InvalidData
             {
-                let reason = format!("TLS with {server}: {}", describe(&error));
-                let failure = SinkError::new(FailureKind::Transient, reason);
-                return Err(failure.with_cause(cause_of(&error)));
+                return Err(tls::failure(server, &error));
             }
             let _ = stream.shutdown().await;
             Ok(())

@@ -1,5 +1,6 @@
 //! Routes: their document and commands, and delivery to real servers.
 
+mod acknowledgements;
 mod alarms;
 mod alertmanager;
 mod archive;

@@ -1,6 +1,6 @@
 """Alarms reach a mailbox through Debian's Alertmanager, also when it restarts.
 
-    alertmanager.py ROOST FOLDER ADDRESS outage|restart|shared|cluster|instances|failover
+    alertmanager.py ROOST FOLDER ADDRESS outage|silences|restart|shared|cluster|instances|failover
 """
 
 import base64
@@ -83,6 +83,7 @@ class Alertmanager(Target):
     smtp = None
     pager = None
     group_by = "alertname, device"
+    executable, options = "prometheus-alertmanager", ()
 
     def command(self):
         guide = (ROOT / "docs/guides/alertmanager.md").read_text()
@@ -98,7 +99,8 @@ class Alertmanager(Target):
         }
         (self.folder / "web.yml").write_text(json.dumps(web))
         return [
-            program("prometheus-alertmanager"),
+            program(self.executable),
+            *self.options,
             "--config.file=alertmanager.yml",
             "--web.config.file=web.yml",
             "--storage.path=data",
@@ -134,6 +136,10 @@ class GroupingAlertmanager(Alertmanager):
     """Sends one mail for all devices of a rule."""
 
     group_by = "alertname"
+
+
+class LimitedAlertmanager(Alertmanager):
+    executable, options = "alertmanager-0.28", ("--silences.max-silences=2",)
 
 
 class Site:
@@ -314,6 +320,48 @@ def outage(site):
     site.smtp.await_mail("FIRING", "RoostEndpointTest")
 
 
+def silences(site):
+    server = site.start(LimitedAlertmanager)
+    site.create_endpoint(server.url())
+    site.run("route", "create", "alarms", "--endpoint", "on-call")
+    site.add_room("room")
+
+    def await_states(*states):
+        def current():
+            return sorted(silence["status"]["state"] for silence in server.alerts("silences"))
+
+        until(f"silences that are {states}", lambda: current() == [*states], ROUND_TIMEOUT)
+
+    def mute():
+        return str(site.hub.call("POST", "/alarms/mutes", {"deviceIds": ["room"], "duration": "7d"})["id"])
+
+    print("a crash revives the silence of a mute that has ended")
+    first = mute()
+    await_states("active")
+    server.stop()
+    server.start()
+    site.run("alarm", "unmute", first)
+    await_states("expired")
+    server.kill()
+    server.start()
+    await_states("expired")
+    site.report("room", 9)
+    site.pager.await_alert("firing", "room")
+
+    print("a test takes up none of the silences that the instance allows, and names its reason for refusing one")
+    second = mute()
+    await_states("active", "expired")
+    assert "/api/v2/silences" not in site.run("endpoint", "test", "on-call")
+    site.run("alarm", "unmute", second)
+    await_states("expired", "expired")
+    assert "/api/v2/silences" not in site.run("endpoint", "test", "on-call")
+    mute()
+    print(tested := site.run("endpoint", "test", "on-call"))
+    assert "exceeded maximum number of silences" in " ".join(tested.split())
+    feed = ["events", "--text", "endpointWarning", "--since", "10m", "--json"]
+    until("the reason in the feed", lambda: "exceeded maximum number" in site.run(*feed), ROUND_TIMEOUT)
+
+
 def cluster(site):
     first, second = site.start(GroupingAlertmanager), site.start(GroupingAlertmanager)
     # More than a page in each partition.
@@ -464,7 +512,7 @@ def failover(site, pair):
 
 def main():
     binary, folder, address, story = sys.argv[1:]
-    stories = {"outage": (outage, 1), "restart": (restart, 1), "shared": (shared, 1)}
+    stories = {"outage": (outage, 1), "restart": (restart, 1), "shared": (shared, 1), "silences": (silences, 1)}
     stories |= {"cluster": (cluster, 3), "instances": (instances, 3)}
     with contextlib.ExitStack() as stack:
         if story == "failover":

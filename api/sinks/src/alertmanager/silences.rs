@@ -10,8 +10,8 @@ use std::time::Duration;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, RequestBuilder};
 use roost_actors::sink::MuteSource;
-use roost_model::HubName;
-use roost_model::alarm::AlarmMute;
+use roost_model::alarm::{AlarmMute, AlarmMutes};
+use roost_model::{HubName, Timestamp};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -22,13 +22,19 @@ use super::{Settings, server};
 use crate::http;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How often unchanged mutes are compared with the silences, which an instance may have lost, or refused.
+/// How often unchanged mutes are compared with the silences. An instance saves those only every 15 minutes, so a crash
+/// can lose a silence, or revive an expired one.
 const CHECK_INTERVAL: Duration = Duration::from_secs(20);
 /// A silence starts this much earlier than its mute, in case the instance's clock is behind.
 const CLOCK_MARGIN: Duration = Duration::from_secs(60);
+/// How long the silence of an endpoint test lasts. It allows for an instance's clock that is ahead.
+const TEST_LIFETIME: Duration = CLOCK_MARGIN;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Alertmanager lists expired silences too, for five days by default.
 const MAX_LIST_BYTES: usize = 32 << 20;
+
+/// Mutes by the comments of their silences.
+type Mutes = BTreeMap<String, AlarmMute>;
 
 pub(super) struct Silences {
     pub(super) settings: Arc<Settings>,
@@ -51,35 +57,46 @@ impl Silences {
     /// Follows the mutes for ever. Sends a warning when that begins to fail.
     pub(super) async fn follow(self, mutes: MuteSource, warnings: mpsc::Sender<String>) {
         let mut previous = BTreeMap::new();
-        let (mut check_at, mut has_failed) = (Some(Instant::now()), false);
+        let (mut check_at, mut has_failed) = (Instant::now(), false);
         loop {
             let (stored, now) = mutes();
-            let active = stored.by_id.iter().filter(|(_, mute)| mute.until > now);
-            let wanted =
-                BTreeMap::from_iter(active.map(|(id, mute)| (comment(*id, mute), mute.clone())));
+            let wanted = active_by_comment(&stored, now);
             // A hub that has never had a mute makes no request.
-            if stored.last_id > 0
-                && (wanted != previous || check_at.is_some_and(|at| at <= Instant::now()))
-            {
-                let result = self.update(&wanted).await;
-                if let Err(error) = &result
-                    && !has_failed
-                    && !wanted.is_empty()
+            if stored.last_id > 0 && (wanted != previous || check_at <= Instant::now()) {
+                let result = match self.list().await {
+                    Ok(existing) => self.update(&existing, &wanted).await,
+                    // A proxy need not admit silences while there are no mutes.
+                    Err(_) if wanted.is_empty() && previous.is_empty() => Ok(()),
+                    Err(error) => Err(error),
+                };
+                let had_failed = std::mem::replace(&mut has_failed, result.is_err());
+                if let Err(error) = result
+                    && !had_failed
                 {
-                    warnings.try_send(self.describe_failure(error)).ok();
+                    warnings.try_send(self.describe_failure(&error)).ok();
                 }
-                has_failed = result.is_err() && !wanted.is_empty();
-                check_at = (result.is_err() || !wanted.is_empty())
-                    .then(|| Instant::now() + CHECK_INTERVAL);
+                check_at = Instant::now() + CHECK_INTERVAL;
                 previous = wanted;
             }
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Returns a warning unless the silences can be read.
-    pub(super) async fn probe(&self) -> Option<String> {
-        self.list()
+    /// Returns a warning if the silences cannot be read, or one that is missing cannot be created.
+    ///
+    /// Only a missing silence is tried, because even expired ones count toward an instance's limit. It is brief, because
+    /// a paused endpoint would not expire it.
+    pub(super) async fn probe(&self, mutes: &AlarmMutes, now: Timestamp) -> Option<String> {
+        let checked = async {
+            let existing = self.list().await?;
+            let wanted = active_by_comment(mutes, now);
+            let Some((comment, mute)) = missing(&existing, &wanted).pop() else {
+                return Ok(());
+            };
+            let until = mute.until.min(now.saturating_add(TEST_LIFETIME));
+            self.create(&format!("Test: {comment}"), mute, until).await
+        };
+        checked
             .await
             .err()
             .map(|error| self.describe_failure(&error))
@@ -87,14 +104,14 @@ impl Silences {
 
     fn describe_failure(&self, error: &str) -> String {
         format!(
-            "{}: a mute cannot stop the reminders of an alert that already fires, because /api/v2/silences fails: {error}",
+            "{}: a mute cannot stop the reminders of an alert that already fires, or end its silence, because \
+             /api/v2/silences fails: {error}",
             server(&self.url)
         )
     }
 
-    /// Creates and expires silences until they are those that are `wanted`, by their comments.
-    async fn update(&self, wanted: &BTreeMap<String, AlarmMute>) -> Result<(), String> {
-        let existing = self.list().await?;
+    /// Creates and expires silences until they are those that are `wanted`.
+    async fn update(&self, existing: &[Silence], wanted: &Mutes) -> Result<(), String> {
         let mut result = Ok(());
         for silence in existing
             .iter()
@@ -103,24 +120,30 @@ impl Silences {
             let request = self.client.delete(self.url_of(&["silence", &silence.id]));
             result = result.and(self.send(request).await.map(drop));
         }
-        for (comment, mute) in wanted
-            .iter()
-            .filter(|(comment, _)| existing.iter().all(|it| it.comment != **comment))
-        {
-            let silence = json!({
-                "matchers": self.matchers(mute),
-                "startsAt": mute.author.at.saturating_sub(CLOCK_MARGIN).to_iso(),
-                "endsAt": mute.until.to_iso(),
-                "createdBy": self.hub.as_str(),
-                "comment": comment,
-            });
-            let request = self
-                .client
-                .post(self.url_of(&["silences"]))
-                .header(CONTENT_TYPE, "application/json");
-            result = result.and(self.send(request.body(silence.to_string())).await.map(drop));
+        for (comment, mute) in missing(existing, wanted) {
+            result = result.and(self.create(comment, mute, mute.until).await);
         }
         result
+    }
+
+    async fn create(
+        &self,
+        comment: &str,
+        mute: &AlarmMute,
+        until: Timestamp,
+    ) -> Result<(), String> {
+        let silence = json!({
+            "matchers": self.matchers(mute),
+            "startsAt": mute.author.at.saturating_sub(CLOCK_MARGIN).to_iso(),
+            "endsAt": until.to_iso(),
+            "createdBy": self.hub.as_str(),
+            "comment": comment,
+        });
+        let request = self
+            .client
+            .post(self.url_of(&["silences"]))
+            .header(CONTENT_TYPE, "application/json");
+        self.send(request.body(silence.to_string())).await.map(drop)
     }
 
     /// Returns the hub's own silences that have not expired.
@@ -167,11 +190,25 @@ impl Silences {
             .send()
             .await;
         let response = sent.map_err(|error| error.without_url().to_string())?;
-        if !response.status().is_success() {
-            return Err(format!("status {}", response.status()));
+        let status = response.status();
+        if !status.is_success() {
+            let reason = http::read_body_prefix(response).await;
+            return Err(format!("HTTP {status} {}", reason.trim()));
         }
         http::read_body(response, MAX_LIST_BYTES).await
     }
+}
+
+fn active_by_comment(mutes: &AlarmMutes, now: Timestamp) -> Mutes {
+    let active = mutes.by_id.iter().filter(|(_, mute)| mute.until > now);
+    Mutes::from_iter(active.map(|(id, mute)| (comment(*id, mute), mute.clone())))
+}
+
+/// Returns the mutes that have no silence.
+fn missing<'m>(existing: &[Silence], wanted: &'m Mutes) -> Vec<(&'m String, &'m AlarmMute)> {
+    let is_missing =
+        |(comment, _): &(&String, _)| existing.iter().all(|it| it.comment != **comment);
+    wanted.iter().filter(is_missing).collect()
 }
 
 /// Identifies a mute, also after a restore has reused its id.

@@ -14,6 +14,7 @@ use crate::forms::authentication;
 /// Service Bus looks like a transient error.
 const MAX_PROPERTY_BYTES: usize = 32 << 10;
 const MAX_PROPERTIES_BYTES: usize = 64 << 10;
+const MAX_ID_CHARS: usize = 128;
 /// RabbitMQ copies the content type and encoding unchecked into short strings of AMQP 0-9-1. A longer one closes the
 /// connection of every consumer that gets the message.
 const MAX_SYMBOL_BYTES: usize = 255;
@@ -28,8 +29,17 @@ pub(super) fn of(
     message: &RoutedMessage,
 ) -> Result<Message<Data>, PropertiesTooLarge> {
     let system = |name| message.event.system_property(name);
-    let id =
-        system(SystemProperty::MessageId).map_or_else(|| global_id(hub, message), str::to_owned);
+    let is_service_bus = matches!(
+        kind,
+        EndpointType::ServiceBusQueues | EndpointType::ServiceBusTopics
+    );
+    // Service Bus refuses a longer id. The device's id and the event's are application properties too.
+    let fits = |id: &String| !is_service_bus || id.encode_utf16().count() <= MAX_ID_CHARS;
+    let id = (system(SystemProperty::MessageId)
+        .map(str::to_owned)
+        .filter(fits))
+    .or_else(|| Some(global_id(hub, message)).filter(fits))
+    .unwrap_or_else(|| message.id());
     // The content type and encoding are AMQP symbols, which must be ASCII.
     let is_symbol = |text: &&str| text.is_ascii() && text.len() <= MAX_SYMBOL_BYTES;
     let symbol = |name| system(name).filter(is_symbol).map(Into::into);
@@ -49,11 +59,9 @@ pub(super) fn of(
             .iter()
             .map(|(name, value)| name.len() + value.len())
     };
-    if matches!(
-        kind,
-        EndpointType::ServiceBusQueues | EndpointType::ServiceBusTopics
-    ) && (sizes().any(|size| size > MAX_PROPERTY_BYTES)
-        || sizes().sum::<usize>() > MAX_PROPERTIES_BYTES)
+    if is_service_bus
+        && (sizes().any(|size| size > MAX_PROPERTY_BYTES)
+            || sizes().sum::<usize>() > MAX_PROPERTIES_BYTES)
     {
         return Err(PropertiesTooLarge);
     }
@@ -104,6 +112,42 @@ mod tests {
                 converted.properties.unwrap().content_type.is_some(),
                 is_kept
             );
+        }
+    }
+
+    #[test]
+    fn an_id_that_is_too_long_for_service_bus_is_only_a_property() {
+        let long_hub =
+            HubName::parse(&["a", "b", "c"].map(|part| part.repeat(50)).join(".")).unwrap();
+        for (hub, kind, length, replacement) in [
+            (hub(), EndpointType::ServiceBusQueues, 128, None),
+            (
+                hub(),
+                EndpointType::ServiceBusTopics,
+                129,
+                Some("hub.example/2-3000009"),
+            ),
+            (
+                long_hub,
+                EndpointType::ServiceBusQueues,
+                129,
+                Some("2-3000009"),
+            ),
+            (hub(), EndpointType::Amqp, 129, None),
+        ] {
+            let id = "é".repeat(length);
+            let event = roost_model::Event {
+                system: vec![(SystemProperty::MessageId, id.clone())],
+                ..Default::default()
+            };
+            let converted = of(&hub, kind, &crate::tests::routed("d", &event)).unwrap();
+            let expected = replacement.unwrap_or(&id).to_owned();
+            assert_eq!(
+                converted.properties.unwrap().message_id,
+                Some(expected.into())
+            );
+            let application = converted.application_properties.unwrap();
+            assert_eq!(application.get("message-id"), Some(&id.into()));
         }
     }
 

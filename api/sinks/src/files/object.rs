@@ -124,7 +124,7 @@ impl Upload {
         };
         match written {
             Ok(_) => self.parts = None,
-            Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) => return Ok(false),
+            Err(error) if is_name_taken(&error) => return Ok(false),
             Err(error) => return Err(failure(error)),
         }
         Ok(true)
@@ -198,6 +198,17 @@ pub(super) fn failure(error: Error) -> SinkError {
         None => SinkError::new(kind, &text),
     };
     failure.with_cause(cause)
+}
+
+/// Returns whether a conditional write has failed because the object exists. The library reports every status 409 that
+/// way, also for a concurrent request or a container that is being deleted.
+fn is_name_taken(error: &Error) -> bool {
+    let text = describe(error);
+    matches!(
+        error,
+        Error::AlreadyExists { .. } | Error::Precondition { .. }
+    ) && (!text.contains("409 Conflict")
+        || xml_element(&text, "Code").is_some_and(|code| code.ends_with("AlreadyExists")))
 }
 
 /// Returns whether the store has responded with this error code.

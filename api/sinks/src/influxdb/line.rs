@@ -1,5 +1,6 @@
 //! Encodes messages in InfluxDB's line protocol.
 
+use std::collections::HashMap;
 use std::fmt::Write as _;
 
 use roost_model::routing::{RoutedMessage, replace_lone_surrogates};
@@ -26,11 +27,12 @@ pub(crate) enum PointError {
     TooLong,
 }
 
-struct Fields<'m> {
+struct Fields {
     /// The encoded fields, each preceded by a comma.
     written: String,
     path: String,
-    tags: Vec<&'m str>,
+    /// The names of the tags and fields, each with the number of later fields that would have had it too.
+    taken: HashMap<String, usize>,
 }
 
 /// Encodes a message as a point, tagged with its sender, topic and enrichments. The nanoseconds of its time come from
@@ -80,10 +82,11 @@ pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, P
     let mut fields = Fields {
         written: String::new(),
         path: String::new(),
-        tags: tags
+        taken: tags
             .iter()
             .map(|(key, _)| key.as_str())
             .chain(RESERVED)
+            .map(|name| (name.to_owned(), 0))
             .collect(),
     };
     let quoted = quote_long_integers(&text).and_then(|text| serde_json::from_str(&text).ok());
@@ -101,7 +104,7 @@ pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, P
     Ok(line)
 }
 
-impl Fields<'_> {
+impl Fields {
     /// Flattens `value` into fields. All numbers are written as floats: InfluxDB allows only one type per field, and
     /// devices write 20 for 20.0.
     /// `quoted` is the same value with its long integers as strings, which are written beside their floats.
@@ -142,18 +145,20 @@ impl Fields<'_> {
         Ok(())
     }
 
-    /// Writes one field. Renames it if it has a tag's name, because it would hide the tag from queries.
+    /// Writes one field. Renames it if its name is taken, because it would hide a tag from queries, or replace a field.
     fn write_field(&mut self, suffix: &str, value: &str) -> Result<(), PointError> {
         let path = if self.path.is_empty() {
             "value"
         } else {
             &self.path
         };
-        let mut key = format!("{path}{suffix}");
-        while self.tags.contains(&key.as_str()) {
-            key.push('_');
+        let mut key = escape(path, ",= ") + suffix;
+        while let Some(count) = self.taken.get_mut(&key) {
+            *count += 1;
+            key += &"_".repeat(*count);
         }
-        let _ = write!(self.written, ",{}={value}", escape(&key, ",= "));
+        let _ = write!(self.written, ",{key}={value}");
+        self.taken.insert(key, 0);
         if self.written.len() > MAX_LINE_BYTES {
             Err(PointError::TooLong)
         } else {

@@ -155,7 +155,7 @@ impl Connection {
         let response = self.exchange(frame).await;
         let response = response.map_err(|error| self.explain(&error, R::KEY == Produce::KEY))?;
         self.used_at = Instant::now();
-        R::decode(version, self.requests, response.into()).ok_or_else(|| {
+        R::decode(version, self.requests, response).ok_or_else(|| {
             let reason = format!("{} sent a malformed {} response", self.server, R::NAME);
             Error::new(Cause::Protocol, reason)
         })

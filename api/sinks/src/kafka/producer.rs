@@ -5,7 +5,7 @@
 //!
 //! | answer | the batch |
 //! |---|---|
-//! | stored, or a duplicate | ends; its messages are accepted |
+//! | stored, or a duplicate of an earlier attempt | ends; its messages are accepted |
 //! | too large or invalid | is split; a single message is refused |
 //! | none, or an error that can follow the append | is *in doubt*, and is repeated unchanged until one of the above |
 //! | another error | is repeated for a while, then dropped |
@@ -372,7 +372,7 @@ impl Producer {
         let Some(mut batch) = self.batches.remove(&partition) else {
             return Ok(());
         };
-        if matches!(code, Code::NONE | Code::DUPLICATE_SEQUENCE_NUMBER) {
+        if code == Code::NONE || code == Code::DUPLICATE_SEQUENCE_NUMBER && was_in_doubt {
             self.sequences.advance(partition, batch.messages.len());
             self.refused_in_a_row.clear();
             let accepted = batch.messages.iter().map(|one| (*one, Verdict::Accepted));
@@ -398,7 +398,9 @@ impl Producer {
                 return Ok(());
             }
             // The leader has lost this producer's earlier batches or its state, so it cannot recognize this batch.
-            Code::OUT_OF_ORDER_SEQUENCE_NUMBER
+            // A batch that it cannot have yet is a duplicate only of another producer's.
+            Code::DUPLICATE_SEQUENCE_NUMBER
+            | Code::OUT_OF_ORDER_SEQUENCE_NUMBER
             | Code::UNKNOWN_PRODUCER_ID
             | Code::INVALID_PRODUCER_EPOCH
             | Code::INVALID_PRODUCER_ID_MAPPING => {

@@ -40,6 +40,9 @@ pub(super) trait Request: Sync {
     /// Returns `None` if the message lacks what was requested.
     fn response(message: ResponseMessage<Self>) -> Option<Self::Response>;
 
+    /// Corrects a response, with its header, in which a broker is known to deviate from the protocol.
+    fn repair(_frame: &mut [u8]) {}
+
     /// Returns the request with its length and header, or `None` if a field does not fit its type.
     fn encode(&self, version: i16, correlation_id: i32, client_id: &str) -> Option<Vec<u8>> {
         let header = RequestHeader::default()
@@ -57,7 +60,9 @@ pub(super) trait Request: Sync {
     }
 
     /// Returns `None` if the response is malformed, or belongs to another request.
-    fn decode(version: i16, correlation_id: i32, mut frame: Bytes) -> Option<Self::Response> {
+    fn decode(version: i16, correlation_id: i32, mut frame: Vec<u8>) -> Option<Self::Response> {
+        Self::repair(&mut frame);
+        let mut frame = Bytes::from(frame);
         let header_version = ResponseMessage::<Self>::header_version(version);
         let header = ResponseHeader::decode(&mut frame, header_version).ok()?;
         let message = ResponseMessage::<Self>::decode(&mut frame, version).ok()?;
@@ -135,6 +140,17 @@ impl Request for SaslAuthenticate {
 
     fn message(&self, _: i16) -> Self::Message {
         Self::Message::default().with_auth_bytes(self.0.clone().into())
+    }
+
+    /// Event Hubs refuses a login with null `auth_bytes`, which the codec rejects. They follow the correlation id, the
+    /// error code and the error message.
+    fn repair(frame: &mut [u8]) {
+        if let [_, _, _, _, _, _, high, low, rest @ ..] = frame {
+            let start = usize::try_from(i16::from_be_bytes([*high, *low])).unwrap_or(0);
+            if let Some(length @ [0xFF, 0xFF, 0xFF, 0xFF]) = rest.get_mut(start..start + 4) {
+                length.fill(0);
+            }
+        }
     }
 
     fn response(message: messages::SaslAuthenticateResponse) -> Option<SaslResponse> {
@@ -312,7 +328,7 @@ mod tests {
     use super::*;
 
     fn decode<R: Request>(version: i16, body: &[u8]) -> Option<R::Response> {
-        R::decode(version, 7, [&[0, 0, 0, 7], body].concat().into())
+        R::decode(version, 7, [&[0, 0, 0, 7], body].concat())
     }
 
     /// Returns a flexible response with one broker and one partition, and a tagged field after the broker.

@@ -15,14 +15,16 @@ use serde_json::json;
 use tokio::io::{
     AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader,
 };
+use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tokio_rustls::Connect;
 
 use super::login::Login;
 use super::protocol::ServerInfo;
 use crate::dial::{Dialer, Server};
 use crate::failure::transient;
 use crate::metered::{Meter, Metered};
-use crate::tls::{Stream, Tls};
+use crate::tls::{Stream, Tls, finish_handshake};
 
 /// Maximum size of a protocol line or a reply.
 const MAX_INCOMING_BYTES: usize = 64 << 10;
@@ -180,30 +182,59 @@ impl Connection {
     }
 }
 
-/// Connects, reads the server's plaintext `INFO`, and upgrades to TLS if either side requires it.
+/// Connects with TLS if either side requires it, and reads the server's `INFO`.
 async fn connect_and_read_info(
     dialer: &Dialer,
     server: &Server,
     (tls, is_required): (&Tls, bool),
 ) -> Result<(Box<dyn Stream>, ServerInfo), SinkError> {
     let mut plain = BufReader::new(dialer.connect(server).await?);
-    let line = read_line(&mut plain).await?;
-    let info = line
-        .strip_prefix("INFO")
-        .and_then(|json| serde_json::from_str::<ServerInfo>(json).ok());
-    let info = info.ok_or_else(not_nats)?;
-    if is_required && !info.tls_required && !info.tls_available {
-        return Err(SinkError::new(
-            FailureKind::Transient,
-            format!("{server} has no TLS; use nats:// to connect without it"),
-        )
-        .with_cause(Cause::TlsHandshake));
+    if is_required {
+        return secure_and_read_info(plain, server, tls).await;
     }
-    if is_required || info.tls_required {
+    if plain.fill_buf().await.is_ok_and(<[u8]>::is_empty) {
+        let reason = "the server closed the connection; if it has handshake_first, use tls://";
+        return Err(SinkError::new(FailureKind::Transient, reason));
+    }
+    let info = read_info(&mut plain).await?;
+    if info.tls_required {
         Ok((tls.handshake(server, plain.into_inner()).await?, info))
     } else {
         Ok((Box::new(plain), info))
     }
+}
+
+/// A server sends its `INFO` before the TLS handshake, or with `handshake_first` after it. Sending the ClientHello at once
+/// suits both, and the server's first byte tells them apart.
+async fn secure_and_read_info(
+    plain: BufReader<TcpStream>,
+    server: &Server,
+    tls: &Tls,
+) -> Result<(Box<dyn Stream>, ServerInfo), SinkError> {
+    let mut handshake = tls.begin_handshake(server, plain).await?;
+    if let Some(plain) = Connect::get_mut(&mut handshake)
+        && plain.fill_buf().await.map_err(transient)?.starts_with(b"I")
+    {
+        let info = read_info(plain).await?;
+        if !info.tls_required && !info.tls_available {
+            let reason = format!("{server} has no TLS; use nats:// to connect without it");
+            return Err(
+                SinkError::new(FailureKind::Transient, reason).with_cause(Cause::TlsHandshake)
+            );
+        }
+        return Ok((finish_handshake(server, handshake).await?, info));
+    }
+    let mut secure = BufReader::new(finish_handshake(server, handshake).await?);
+    let info = read_info(&mut secure).await?;
+    Ok((Box::new(secure), info))
+}
+
+async fn read_info(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<ServerInfo, SinkError> {
+    let line = read_line(stream).await?;
+    let info = line
+        .strip_prefix("INFO")
+        .and_then(|json| serde_json::from_str(json).ok());
+    info.ok_or_else(not_nats)
 }
 
 async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String, SinkError> {

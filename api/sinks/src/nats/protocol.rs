@@ -1,5 +1,7 @@
-//! The JSON documents that a NATS server sends to a publisher.
+//! The JSON documents that a NATS server sends to a publisher, and the syntax of headers.
 
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use roost_model::headers::has_prefix;
 use serde::Deserialize;
 
 /// JetStream's error codes for a message or headers that exceed the stream's size limit.
@@ -7,6 +9,13 @@ const MESSAGE_TOO_LARGE: u64 = 10054;
 const HEADERS_TOO_LARGE: u64 = 10097;
 /// Its error code for an id that is noted, but whose message is not stored.
 const DUPLICATE_IN_PROCESS: u64 = 10158;
+
+/// The ASCII characters that a header's name cannot have.
+const FORBIDDEN_IN_NAMES: &AsciiSet = &CONTROLS.add(b' ').add(b':');
+/// The start of the names of the headers that control a stream.
+const RESERVED_PREFIX: &str = "Nats-";
+/// NATS 2.9 obeys the headers that begin with these even inside another header's name or value.
+const COMMANDS: [&str; 3] = ["Nats-Expected-", "Nats-Rollup", "Nats-Msg-Id"];
 
 /// The fields of the server's `INFO` line that a publisher needs.
 #[derive(Default, Deserialize)]
@@ -67,10 +76,22 @@ impl StreamError {
     }
 }
 
-/// Returns whether NATS accepts `name` for a header: printable ASCII without spaces or colons.
-pub(super) fn is_header_name(name: &str) -> bool {
-    !name.is_empty()
-        && name
-            .bytes()
-            .all(|byte| byte.is_ascii_graphic() && byte != b':')
+/// Appends a header that a device may have chosen. It percent-encodes what a name cannot have, and the hyphen of what
+/// would let the device control the stream.
+pub(super) fn push_header(block: &mut String, name: &str, value: &str) {
+    if name.is_empty() {
+        return;
+    }
+    let name = utf8_percent_encode(name, FORBIDDEN_IN_NAMES);
+    let mut line = format!("{name}: {}\r\n", value.replace(['\r', '\n'], " "));
+    let escape = |text: &str| text.replacen('-', "%2D", 1);
+    if has_prefix(&line, RESERVED_PREFIX) {
+        line = escape(&line);
+    }
+    if line.contains(RESERVED_PREFIX) {
+        line = COMMANDS.iter().fold(line, |line, command| {
+            line.replace(command, &escape(command))
+        });
+    }
+    *block += &line;
 }

@@ -13,23 +13,42 @@ use tokio_postgres::{Client, Error};
 use crate::forms::{Properties, SystemProperties, has_lone_surrogate, json_text};
 
 /// The SQL after `INSERT INTO table`. It has no conflict target, which would require SELECT and that exact index.
+///
+/// With `synchronous_commit = off`, the server would confirm rows that a crash can still lose. The condition always
+/// holds, and changes that setting for this transaction.
 const INSERT: &str = "\
     (hub, partition, sequence, enqueued_at, source, device_id, module_id, properties, system_properties, body, body_bytes) \
     SELECT $1, $2, sequence, to_timestamp(millis / 1000.0), source, device, module, \
         properties::jsonb, system::jsonb, body::jsonb, bytes \
     FROM unnest($3, $4, $5, $6, $7, $8, $9, $10, $11) \
         AS given (sequence, millis, source, device, module, properties, system, body, bytes) \
+    WHERE current_setting('synchronous_commit') <> 'off' OR set_config('synchronous_commit', 'local', true) <> '' \
     ON CONFLICT DO NOTHING";
-/// Finds the unique indexes in which distinct events can conflict: those with neither the event id nor a serial,
-/// identity or UUID column. A partition's own indexes count too.
-const OTHER_UNIQUE_INDEXES: &str = "\
-    SELECT string_agg(indexrelid::regclass::text, ' or ') FROM pg_index i JOIN pg_class c ON c.oid = indexrelid \
-    WHERE (indrelid = $1::regclass OR NOT relispartition AND indrelid IN (SELECT relid FROM pg_partition_tree($1::regclass))) \
-    AND (indisunique OR indisexclusion) AND NOT (\
-        SELECT count(*) FILTER (WHERE attname IN ('hub', 'partition', 'sequence')) = 3 \
-            OR count(*) FILTER (WHERE attidentity <> '' OR attgenerated = '' AND pg_get_expr(adbin, adrelid) ~ 'nextval|uuid') > 0 \
-        FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum) \
-        WHERE attrelid = i.indrelid AND attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]))";
+/// Finds what can skip a row that is not a duplicate, in the table or one of its partitions:
+///
+/// - a unique index with neither the event id nor a serial, identity or UUID column;
+/// - a row trigger before or instead of INSERT, except that of TimescaleDB;
+/// - whatever is behind a view or a foreign table.
+///
+/// The second column says whether the user can read the ids of all rows. Unless `$2` is true, only indexes are considered.
+const OBSTACLES: &str = "\
+    WITH tables AS (SELECT $1::regclass AS relid UNION SELECT relid FROM pg_partition_tree($1::regclass)) \
+    SELECT string_agg(name, ' or '), $2 AND NOT row_security_active($1) AND (\
+        SELECT bool_and(has_column_privilege($1, name, 'SELECT')) \
+        FROM unnest(ARRAY['hub', 'partition', 'sequence', 'enqueued_at']) AS name) \
+    FROM (\
+        SELECT 'the unique index ' || indexrelid::regclass \
+        FROM pg_index i JOIN tables ON relid = indrelid JOIN pg_class c ON c.oid = indexrelid \
+        WHERE (indrelid = $1::regclass OR NOT relispartition) AND (indisunique OR indisexclusion) AND NOT (\
+            SELECT count(*) FILTER (WHERE attname IN ('hub', 'partition', 'sequence')) = 3 \
+                OR count(*) FILTER (WHERE attidentity <> '' OR attgenerated = '' AND pg_get_expr(adbin, adrelid) ~ 'nextval|uuid') > 0 \
+            FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum) \
+            WHERE attrelid = i.indrelid AND attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1])) \
+        UNION SELECT 'the trigger ' || tgname FROM pg_trigger JOIN tables ON relid = tgrelid \
+        WHERE $2 AND pg_get_triggerdef(oid) ~ ' (BEFORE|INSTEAD OF) INSERT .* FOR EACH ROW ' \
+            AND tgenabled <> 'D' AND tgname <> 'ts_insert_blocker' \
+        UNION SELECT 'the table behind ' || relid FROM pg_class JOIN tables ON relid = oid \
+        WHERE $2 AND relkind IN ('v', 'f')) AS found (name)";
 /// The SQL after `SELECT sequence FROM table`.
 const SELECT_STORED_SUFFIX: &str = "\
     WHERE hub = $1 AND partition = $2 AND sequence = ANY ($3) \
@@ -41,6 +60,14 @@ pub(super) struct Table {
     name: String,
     hub: String,
     partition: i32,
+}
+
+/// What a table's definition says about the rows that an INSERT skips.
+pub(super) struct Obstacles {
+    /// Names what can skip a row that is not a duplicate.
+    pub(super) names: Option<String>,
+    /// Whether [`Table::stored`] is permitted, and sees all rows.
+    pub(super) is_readable: bool,
 }
 
 /// The column in which bodies are stored.
@@ -110,13 +137,15 @@ impl Table {
         self.client.execute_typed(&statement, &parameters).await
     }
 
-    /// Returns the names of the indexes that can cause a row to be skipped although it is not a duplicate.
-    pub(super) async fn other_unique_index(&self) -> Result<Option<String>, Error> {
-        let row = self
-            .client
-            .query_typed_one(OTHER_UNIQUE_INDEXES, &[(&self.name, Type::TEXT)])
-            .await?;
-        row.try_get(0)
+    /// Reads the table's definition. Unless `is_thorough`, it looks only at indexes.
+    pub(super) async fn obstacles(&self, is_thorough: bool) -> Result<Obstacles, Error> {
+        let parameters: [(&(dyn ToSql + Sync), Type); 2] =
+            [(&self.name, Type::TEXT), (&is_thorough, Type::BOOL)];
+        let row = self.client.query_typed_one(OBSTACLES, &parameters).await?;
+        Ok(Obstacles {
+            names: row.try_get(0)?,
+            is_readable: row.try_get(1)?,
+        })
     }
 
     /// Returns the sequence numbers in `batch` that exist in the table.

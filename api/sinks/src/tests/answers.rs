@@ -177,19 +177,20 @@ async fn the_sink_falls_back_to_mqtt_3_1_1() {
     );
 }
 
-#[tokio::test]
-async fn a_failed_part_is_retried_and_a_dropped_upload_is_aborted() {
+const INITIATED: &str =
+    "<InitiateMultipartUploadResult><UploadId>7</UploadId></InitiateMultipartUploadResult>";
+
+/// Runs `write` on the file `name` in a bucket, which expects requests with these methods, and answers with these
+/// statuses and bodies.
+async fn with_bucket<T>(
+    name: &str,
+    exchanges: &[(&str, u16, &str)],
+    write: impl AsyncFnOnce(Box<dyn Sink>) -> T,
+) -> T {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let service = format!("http://{}", listener.local_addr().unwrap());
-    let initiate_response =
-        "<InitiateMultipartUploadResult><UploadId>7</UploadId></InitiateMultipartUploadResult>";
     let store = async {
-        for (method, status, body) in [
-            ("POST", 200, initiate_response),
-            ("PUT", 503, ""),
-            ("PUT", 200, ""),
-            ("DELETE", 204, ""),
-        ] {
+        for (method, status, body) in exchanges {
             let mut stream = BufReader::new(listener.accept().await.unwrap().0);
             let mut head = String::new();
             while stream.read_line(&mut head).await.unwrap() > 2 {}
@@ -215,13 +216,79 @@ async fn a_failed_part_is_retried_and_a_dropped_upload_is_aborted() {
         let fields =
             json!({"url": "s3://b", "serviceUrl": service, "username": "u", "password": "p"});
         let sinks = Sinks::new(RoutingConfig::default());
-        let to = destination(EndpointType::Objects, fields);
-        let mut sink = sinks.connect(&to, None).await.unwrap();
-        let page = vec![message("d", &[], &"x".repeat(200_000)); 50];
-        sink.send(&page, Timestamp(0)).await.unwrap();
+        let mut to = destination(EndpointType::Objects, fields);
+        to.file_name = name.to_owned();
+        write(sinks.connect(&to, None).await.unwrap()).await
     };
     let both = tokio::time::timeout(Duration::from_secs(60), async { tokio::join!(store, hub) });
-    both.await.unwrap();
+    both.await.unwrap().1
+}
+
+async fn write_two_parts(sink: &mut dyn Sink) {
+    let page = vec![message("d", &[], &"x".repeat(200_000)); 50];
+    sink.send(&page, Timestamp(0)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_failed_part_is_retried_and_a_dropped_upload_is_aborted() {
+    let exchanges = [
+        ("POST", 200, INITIATED),
+        ("PUT", 503, ""),
+        ("PUT", 200, ""),
+        ("DELETE", 204, ""),
+    ];
+    with_bucket("a.json", &exchanges, async |mut sink| {
+        write_two_parts(&mut *sink).await
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_upload_fails_if_its_completion_has_status_200_and_an_error() {
+    let error = "<Error><Code>NoSuchUpload</Code><Message>gone</Message></Error>";
+    let exchanges = [
+        ("POST", 200, INITIATED),
+        ("PUT", 200, ""),
+        ("PUT", 200, ""),
+        ("HEAD", 404, ""),
+        ("POST", 200, error),
+    ];
+    let finished = with_bucket("a.json", &exchanges, async |mut sink| {
+        write_two_parts(&mut *sink).await;
+        sink.finish().await
+    });
+    finished.await.unwrap_err();
+}
+
+#[tokio::test]
+async fn without_read_access_a_file_counts_as_stored_only_if_the_store_says_that_it_exists() {
+    let write = async |name: &str, exchanges: &[(&str, u16, &str)]| {
+        let finished = with_bucket(name, exchanges, async |mut sink| {
+            sink.send(&[message("d", &[], "1")], Timestamp(0))
+                .await
+                .unwrap();
+            let finished = sink.finish().await;
+            finished.map_err(|error| (error.reason, sink.other_name().map(str::to_owned)))
+        });
+        finished.await
+    };
+    let denied = ("HEAD", 403, "");
+    let taken = [denied, ("PUT", 412, ""), denied];
+    let with_digest = write("a.json", &taken).await.unwrap_err().1.unwrap();
+    write(&with_digest, &taken).await.unwrap();
+    let error = |code| format!("<Error><Code>{code}</Code><Message>m</Message></Error>");
+    write(
+        &with_digest,
+        &[denied, ("PUT", 409, &error("BlobAlreadyExists")), denied],
+    )
+    .await
+    .unwrap();
+    let conflict = write(
+        &with_digest,
+        &[denied, ("PUT", 409, &error("OperationAborted"))],
+    )
+    .await;
+    assert_eq!(conflict, Err(("OperationAborted: m".to_owned(), None)));
 }
 
 #[tokio::test]

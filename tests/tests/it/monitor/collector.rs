@@ -37,8 +37,15 @@ async fn an_initially_busy_collector_gets_each_record_once() {
             if number > 0 {
                 requests.lock().unwrap().push(request);
             }
-            let head = "Retry-After: 1\r\nConnection: close\r\nContent-Length: 2";
-            write!(socket, "HTTP/1.1 {status}\r\n{head}\r\n\r\n{{}}").unwrap();
+            let body = match number {
+                1 => r#"{"partialSuccess":{"rejectedLogRecords":"1"}}"#,
+                _ => "{}",
+            };
+            let head = format!(
+                "Retry-After: 1\r\nConnection: close\r\nContent-Length: {}",
+                body.len()
+            );
+            write!(socket, "HTTP/1.1 {status}\r\n{head}\r\n\r\n{body}").unwrap();
         }
     });
     let settings = [
@@ -89,4 +96,14 @@ async fn an_initially_busy_collector_gets_each_record_once() {
     ] {
         assert!(head.contains(expected), "{head}");
     }
+    let counted = until("the rejected record", WAIT_TIMEOUT, async || {
+        match hub
+            .metric("roost_otlp_records_total{result=\"lost\"}")
+            .await
+        {
+            1.0 => Ok(()),
+            lost => Err(format!("{lost} are lost")),
+        }
+    });
+    counted.await.unwrap();
 }

@@ -51,3 +51,9 @@ async fn a_failover_to_a_standby_resolves_only_the_cleared_alarms() {
 async fn an_endpoint_resolves_no_group_with_an_open_alarm_of_another() {
     run_story("shared", "127.0.83.16").await;
 }
+
+#[tokio::test]
+#[ignore = "needs Alertmanager 0.28; `make test-endpoints` runs it"]
+async fn a_revived_silence_is_expired_again_and_a_refused_one_is_explained() {
+    run_story("silences", "127.0.83.17").await;
+}

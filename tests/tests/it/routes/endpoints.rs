@@ -56,7 +56,7 @@ async fn endpoints_work_without_tls_self_signed_or_behind_a_proxy() {
         "pgbouncer",
     ];
     let names = names.into_iter().chain(
-        ["small-rabbitmq", "locked-minio"]
+        ["small-rabbitmq", "locked-minio", "tls-first-nats"]
             .into_iter()
             .filter(|_| has_all_servers()),
     );

@@ -331,7 +331,11 @@ fn mistakes(host: &str, other_certificate: &str) -> Vec<(Value, Value, [&'static
         (
             secured(),
             login("wrong-battery", "PLAIN"),
-            ["Unauthorized", "rejected the user name or", "login"],
+            [
+                "Unauthorized",
+                "password for PLAIN: Authentication failed",
+                "login",
+            ],
         ),
         (
             secured(),

@@ -101,7 +101,13 @@ proptest! {
 
 #[test]
 fn a_forgotten_producer_warns_once_and_takes_a_new_id() {
-    for (code, was_in_doubt) in [(45, false), (47, false), (49, true), (59, true)] {
+    for (code, was_in_doubt) in [
+        (45, false),
+        (46, false),
+        (47, false),
+        (49, true),
+        (59, true),
+    ] {
         let mut producer = Producer::new(cluster(), hub());
         producer.sequences.newest = Some(ProducerId { id: 1, epoch: 0 });
         let mut log = Log::default();
@@ -121,4 +127,18 @@ fn a_forgotten_producer_warns_once_and_takes_a_new_id() {
         assert_eq!(warning.contains("stored twice"), was_in_doubt);
         assert!(producer.take_warnings().is_empty());
     }
+}
+
+#[test]
+fn a_duplicate_of_an_unanswered_attempt_is_accepted() {
+    let mut producer = Producer::new(cluster(), hub());
+    producer.sequences.newest = Some(ProducerId { id: 1, epoch: 0 });
+    attempt(&mut producer, &mut Log::default(), 1, 5, Fate::LostResponse);
+    producer
+        .settle_batch(1, true, Code::DUPLICATE_SEQUENCE_NUMBER, "")
+        .unwrap();
+    assert_eq!(
+        Vec::from_iter(producer.verdicts.into_values()),
+        vec![Verdict::Accepted; 5]
+    );
 }
