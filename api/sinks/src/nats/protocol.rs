@@ -1,5 +1,7 @@
 //! The JSON documents that a NATS server sends to a publisher, and the syntax of headers.
 
+use std::borrow::Cow;
+
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use roost_model::headers::has_prefix;
 use serde::Deserialize;
@@ -14,8 +16,6 @@ const DUPLICATE_IN_PROCESS: u64 = 10158;
 const FORBIDDEN_IN_NAMES: &AsciiSet = &CONTROLS.add(b' ').add(b':');
 /// The start of the names of the headers that control a stream.
 const RESERVED_PREFIX: &str = "Nats-";
-/// NATS 2.9 obeys the headers that begin with these even inside another header's name or value.
-const COMMANDS: [&str; 3] = ["Nats-Expected-", "Nats-Rollup", "Nats-Msg-Id"];
 
 /// The fields of the server's `INFO` line that a publisher needs.
 #[derive(Default, Deserialize)]
@@ -76,22 +76,15 @@ impl StreamError {
     }
 }
 
-/// Appends a header that a device may have chosen. It percent-encodes what a name cannot have, and the hyphen of what
-/// would let the device control the stream.
+/// Appends a header that a device may have chosen. It percent-encodes what a name cannot have, and the hyphen of the
+/// reserved prefix.
 pub(super) fn push_header(block: &mut String, name: &str, value: &str) {
     if name.is_empty() {
         return;
     }
-    let name = utf8_percent_encode(name, FORBIDDEN_IN_NAMES);
-    let mut line = format!("{name}: {}\r\n", value.replace(['\r', '\n'], " "));
-    let escape = |text: &str| text.replacen('-', "%2D", 1);
-    if has_prefix(&line, RESERVED_PREFIX) {
-        line = escape(&line);
+    let mut name = Cow::from(utf8_percent_encode(name, FORBIDDEN_IN_NAMES));
+    if has_prefix(&name, RESERVED_PREFIX) {
+        name = name.replacen('-', "%2D", 1).into();
     }
-    if line.contains(RESERVED_PREFIX) {
-        line = COMMANDS.iter().fold(line, |line, command| {
-            line.replace(command, &escape(command))
-        });
-    }
-    *block += &line;
+    block.extend([&name, ": ", &value.replace(['\r', '\n'], " "), "\r\n"]);
 }

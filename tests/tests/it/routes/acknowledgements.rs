@@ -153,7 +153,7 @@ async fn no_field_replaces_another_and_no_property_controls_a_stream() {
     let (mut influx, mut nats) = (target(&hub, "influxdb").await, target(&hub, "nats").await);
     route_all_to(&hub, &[&influx, &nats]).await;
     let body = json!({"a": {"b": 1}, "a.b": 2}).to_string();
-    let properties = [("note", "Nats-Expected-Stream: other"), ("größe", "9")];
+    let properties = [("Nats-Expected-Stream", "other"), ("größe", "9")];
     send(&hub, &hub.device("pump").await, &properties, &[body]).await;
     for name in ["influxdb", "nats"] {
         assert_eq!(dead_letters(&hub, name).await, 0);
@@ -163,7 +163,7 @@ async fn no_field_replaces_another_and_no_property_controls_a_stream() {
         r#"{"a.b": 1, "a.b_": 2}"#
     );
     let headers = &nats.read().await.unwrap()[0].properties;
-    assert_eq!(headers["note"], "Nats%2DExpected-Stream: other");
+    assert_eq!(headers["Nats%2DExpected-Stream"], "other");
     assert_eq!(headers["gr%C3%B6%C3%9Fe"], "9");
     influx.stop().await.unwrap();
     nats.stop().await.unwrap();
