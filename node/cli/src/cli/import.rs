@@ -147,20 +147,7 @@ impl ImportArgs {
         };
         let import = import.with_generations(generations).with_tags(tags);
         let imported = import.with_force(self.force).run().await?;
-        for warning in &imported.warnings {
-            eprintln!("warning: {}", one_line(warning));
-        }
-        if imported.without_generation > 0 {
-            let lines = format_count(imported.without_generation, &imported);
-            eprintln!(
-                "warning: {lines} had no generationId, so any new identity among them got a new one"
-            );
-        }
-        if !imported.skipped_parts.is_empty() {
-            let parts = imported.skipped_parts.join(" and ");
-            let parts = one_line(&parts);
-            eprintln!("the file's {parts} do not describe devices, and were not imported");
-        }
+        print_warnings(&imported);
         if let Some(totals) = imported.dry_run {
             return totals.report();
         }
@@ -191,6 +178,23 @@ impl ImportArgs {
         let keys = keys.map(|keys| format!("; {keys}")).unwrap_or_default();
         outln!("{} {total}{keys}", Paint::stdout().good("imported"));
         Ok(())
+    }
+}
+
+fn print_warnings(imported: &Imported) {
+    for warning in &imported.warnings {
+        eprintln!("warning: {}", one_line(warning));
+    }
+    if imported.without_generation > 0 {
+        let lines = format_count(imported.without_generation, imported);
+        eprintln!(
+            "warning: {lines} had no generationId, so any new identity among them got a new one"
+        );
+    }
+    if !imported.skipped_parts.is_empty() {
+        let parts = imported.skipped_parts.join(" and ");
+        let parts = one_line(&parts);
+        eprintln!("the file's {parts} do not describe devices, and were not imported");
     }
 }
 
