@@ -77,7 +77,7 @@ test-unprivileged: ## the part of `make test-all` that needs neither port 443 no
 test-clients: ## clients that take too long to install for `make test` (T=NAME… selects some)
 	@scripts/test-clients.sh $(T)
 
-test-endpoints: ## routes to every kind of server, also under kills; installs the servers (needs micromamba, a JDK and Maven)
+test-endpoints: ## routes to every kind of server, also under kills; installs the servers (needs micromamba, a JDK, Maven and Go)
 	@$(SETUP) build nodes tests servers
 	@scripts/test-endpoints.sh
 

@@ -35,9 +35,9 @@ jobs:
           # The upgrade tests build earlier releases from their commits.
           fetch-depth: 0
       - uses: ./.github/actions/prepare
-      - name: Install a JDK and Maven for Apache Kafka
+      - name: Install a JDK, Maven and Go for Apache Kafka
         if: matrix.target == 'test-endpoints'
-        run: micromamba install --yes --quiet --prefix /opt/languages --override-channels --channel conda-forge openjdk=25 maven
+        run: micromamba install --yes --quiet --prefix /opt/languages --override-channels --channel conda-forge openjdk=25 maven go
       - run: make "$MAKE_TARGET" 2>&1 | tee "$RUNNER_TEMP/output"
       - name: List what was not run
         if: ${{ !cancelled() }}

@@ -96,7 +96,7 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let folder = tempfile::tempdir()?;
 /// # let cluster = launch(folder.path()).await?;
-/// let hubs = Hubs::start(cluster.clone(), Timings::default(), None, None);
+/// let hubs = Hubs::start(cluster.clone(), Timings::default(), None, None, None);
 /// let client = hubs.first().hub();
 ///
 /// let pump: Identity = "pump-1".parse()?;

@@ -17,6 +17,7 @@ use crate::node::files::FileStorage;
 use crate::node::metrics::Gauges;
 use crate::node::sink::Connector;
 use crate::node::timings::Timings;
+use crate::node::unread::FindUnread;
 use crate::replica::erase_deleted_hubs;
 use crate::system::ActorSystem;
 use crate::wire::session::CloseReason;
@@ -42,17 +43,19 @@ struct Inner {
 impl Hubs {
     /// Starts serving every hub that the cluster has or will have. Call it once for a node.
     ///
-    /// Without a `connector` this node refuses new routes and delivers none. Without `files` it stores no files.
+    /// Without a `connector` this node refuses new routes and delivers none. Without `files` it stores no files. Without
+    /// `find_unread`, retention does not wait for kept sessions.
     pub fn start(
         cluster: Cluster,
         timings: Timings,
         connector: Option<Arc<dyn Connector>>,
         files: Option<FileStorage>,
+        find_unread: Option<FindUnread>,
     ) -> Hubs {
         if let Some(files) = &files {
             spawn_boxed(erase_deleted_hubs(cluster.clone(), files.clone()));
         }
-        let node = Arc::new(NodeResources::new(connector, files));
+        let node = Arc::new(NodeResources::new(connector, files, find_unread));
         let first = ActorSystem::for_hub(cluster.first_hub(), timings.clone(), Arc::clone(&node));
         let inner = Arc::new(Inner {
             runtime: Handle::current(),

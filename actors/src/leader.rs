@@ -43,7 +43,7 @@ mod relays;
 mod revocation;
 mod routing;
 mod session;
-mod site;
+pub(crate) mod site;
 pub(crate) mod telemetry;
 pub(crate) mod term;
 mod twin_size;
@@ -53,7 +53,7 @@ use std::sync::{Arc, OnceLock};
 
 use ractor::ActorRef;
 use roost_cluster::{BackgroundBudget, PartitionHandle, blocking};
-use roost_model::{ErrorCode, Identity, IdentityRecord, PartitionId, Timestamp};
+use roost_model::{ErrorCode, Identity, IdentityRecord, Level, PartitionId, Timestamp};
 use roost_partition::{PartitionError, Reader, SessionState};
 
 use crate::node::Context;
@@ -184,6 +184,11 @@ impl Leadership {
 
     fn may_drop_by_age(&self) -> bool {
         self.context.may_drop_by_age()
+    }
+
+    /// Returns the cluster's feature level.
+    fn level(&self) -> Level {
+        self.context.meta_state().level
     }
 
     /// The hub's current settings; none before the cluster is formed.

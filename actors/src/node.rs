@@ -37,6 +37,7 @@ pub(crate) mod throttle;
 pub(crate) mod timings;
 pub mod trouble;
 pub(crate) mod twin;
+pub mod unread;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
@@ -118,6 +119,7 @@ pub struct Context {
     pub(crate) admission: admission::Admission,
     pub(crate) throttle: throttle::Throttle,
     pub(crate) feed: feed::Feed,
+    unread: unread::UnreadCache,
     pub(crate) oidc: oidc::OidcState,
     pub(crate) reader_positions: report::ReaderPositions,
     pub samples: parking_lot::Mutex<Vec<crate::wire::report::HubSample>>,
@@ -140,12 +142,15 @@ pub struct NodeResources {
     pub connector: Option<Arc<dyn Connector>>,
     /// Where file contents are stored. If `None`, uploads are refused.
     pub(crate) file_storage: Option<FileStorage>,
+    /// If `None`, retention does not wait for kept sessions.
+    find_unread: Option<unread::FindUnread>,
 }
 
 impl NodeResources {
     pub(crate) fn new(
         connector: Option<Arc<dyn Connector>>,
         file_storage: Option<FileStorage>,
+        find_unread: Option<unread::FindUnread>,
     ) -> NodeResources {
         // Use at least two, so that one long query does not block all others.
         let processors = std::thread::available_parallelism().map_or(2, |count| count.get().max(2));
@@ -157,6 +162,7 @@ impl NodeResources {
             sessions: AtomicUsize::new(0),
             connector,
             file_storage,
+            find_unread,
         }
     }
 }
@@ -242,6 +248,7 @@ impl Context {
             admission: Default::default(),
             throttle: Default::default(),
             feed: Default::default(),
+            unread: unread::UnreadCache::default(),
             oidc: Default::default(),
             reader_positions: Default::default(),
             samples: Default::default(),

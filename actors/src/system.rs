@@ -14,6 +14,7 @@ use crate::client::readers::renewal::renew_leases;
 use crate::client::throttle::share_limits;
 use crate::edge::DeviceClient;
 use crate::leader::device::DeviceMessage;
+use crate::leader::site::confirmation::confirm_role;
 use crate::leader::term::LedPartitions;
 use crate::node::metrics::Gauges;
 use crate::node::session::table::Sessions;
@@ -47,6 +48,7 @@ impl ActorSystem {
         context.spawn(share_limits(Arc::clone(&context)));
         context.spawn(maintain_files(Arc::clone(&context)));
         context.spawn(close_sessions_unless_primary(Arc::clone(&context)));
+        context.spawn(confirm_role(Arc::clone(&context)));
         ActorSystem { context, led }
     }
 

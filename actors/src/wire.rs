@@ -8,7 +8,7 @@
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 58 and 23) and may answer under `[0]`. The leaders' tags `[0]`, `[28, 9]`,
+//! tag (the next are 58 and 24) and may answer under `[0]`. The leaders' tags `[0]`, `[28, 9]`,
 //! `[30, 23]` and `[30, 29]` are reserved. No message names its hub: the cluster layer carries that.
 //!
 //! A request that the previous release does not know names its level after the retry rule.
@@ -278,6 +278,9 @@ request::requests! {
         ReadNodeReport [14, 1] -> [0] report::NodeReport, AtNode, Always;
         ReadHubSamples [14, 2] -> [0] Vec<report::HubSample>, AtNode, Always;
         ReadSubscriptions [14, 3] -> [0] Vec<Option<report::SubscriptionList>>, AtNode, Always;
+    }
+    site {
+        IsPrimaryConfirmed [23] -> [0] bool, AtNode, Always, roost_model::Level::V0_8;
     }
     throttle {
         ReportDemand [15] -> [0] (), AtNode, Always;

@@ -79,8 +79,8 @@ pub struct NodeSettings {
     /// long as without that work; 25 ms when absent, and at most 10 s. Use the same value on all nodes.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     pub background_yield_latency: Option<Duration>,
-    /// How long a primary site that has just started tries to learn whether its standby was promoted, before it stores
-    /// anything; 1 s when absent. While the standby is unreachable, each restart of a node can delay writes this long.
+    /// Until the upgrade to 0.8 is finished, how long a primary site that has started waits for its standby's answer; 1 s when absent.
+    /// Afterwards it has no effect: the site waits for the answer, or for `roost standby confirm`.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
     pub standby_check_timeout: Option<Duration>,
 }

@@ -125,7 +125,14 @@ tests:
       - { series: 'roost_route_failing_seconds{hub="a.example",endpoint="db",partition="1"}', values: 0+0x9 }
       - { series: 'roost_route_set_aside_total{hub="a.example",endpoint="db"}', values: 7+0x9 }
       - { series: 'roost_route_lost_total{hub="a.example",endpoint="db"}', values: 0+0x7 5 }
+      - { series: 'roost_messages_lost_total{hub="a.example",recipient="session",cause="retention"}', values: _x7 5 5 }
     alert_rule_test:
+      - alertname: RoostSessionMessagesLost
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: { severity: critical, hub: a.example }
+            exp_annotations:
+              summary: "events of a.example were deleted before kept MQTT sessions read them; `roost events` names the sessions"
       - alertname: RoostEndpointFails
         eval_time: 6m
         exp_alerts:

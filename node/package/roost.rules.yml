@@ -149,6 +149,16 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "events of {{ $labels.hub }} expire before they are delivered to {{ $labels.endpoint }}"
+      - alert: RoostSessionMessagesLost
+        # A counter first appears with its first loss, which `increase` does not see.
+        expr: |
+          sum by (hub) (
+            roost_messages_lost_total{recipient!="endpoint", cause=~"retention|damage"}
+            - (roost_messages_lost_total offset 15m or 0 * roost_messages_lost_total)
+          ) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "events of {{ $labels.hub }} were deleted before kept MQTT sessions read them; `roost events` names the sessions"
       - alert: RoostFilesMissing
         expr: sum by (hub) (roost_files_missing) > 0
         for: 30m

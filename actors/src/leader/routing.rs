@@ -6,6 +6,7 @@
 //!  the next leader ◄── stored cursor ◄─── log ◄────────────────────┘
 //! ```
 //!
+//! An event is judged by the [routes and the twin of its arrival](rules), however late it is delivered.
 //! Routing never delays an acknowledgement. After a leader fails, up to one second of events is delivered again.
 
 mod alert_state;
@@ -18,17 +19,20 @@ mod files;
 mod forward;
 mod handover;
 mod legacy_format;
+mod losses;
 mod pages;
 mod peers;
 mod resend;
 mod resolve;
+mod rules;
 mod run;
 mod table;
 mod window;
 mod worker;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -36,10 +40,8 @@ use roost_cluster::blocking;
 use roost_model::routing::{
     Failure, FailureKind, HubRouting, RouteWorkerId, RouteWorkerRecord, RouteWorkerStart,
 };
-use roost_model::{HubName, SequenceNumber, Timestamp};
-use roost_partition::{
-    DeleteRouteWorker, PartitionError, Reader, SaveRouteWorker, StoredRouteWorker,
-};
+use roost_model::{HubName, Level, SequenceNumber, Timestamp};
+use roost_partition::{PartitionError, Reader, SaveRouteWorker, SetRoutes, StoredRouteWorker};
 use tokio::task::JoinSet;
 
 use super::{Leadership, ServeAtLeader};
@@ -47,6 +49,7 @@ use crate::node::sink::Destination;
 use crate::wire::error::{Refused, storage_error};
 use crate::wire::request::Answer;
 use crate::wire::routing::{ReadRouteWorkers, RouteWorkerReport};
+use rules::RouteHistory;
 pub(super) use table::RouteWorkerTable;
 use worker::RouteWorker;
 
@@ -56,13 +59,14 @@ const TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// Leader task: runs the route workers, and restarts them when the routing changes.
 pub(super) async fn run_route_workers(leadership: Leadership) {
     let context = &leadership.context;
-    let current = || context.routing().zip(context.hub.name());
+    let current = || Some((context.routing()?, context.hub.name()?, leadership.level()));
     let mut meta = context.meta.clone();
     loop {
         let running = current();
         let mut tasks = JoinSet::new();
-        if let Some((routing, hub)) = &running
-            && let Err(refused) = start_route_workers(&leadership, routing, hub, &mut tasks).await
+        if let Some((routing, hub, level)) = &running
+            && let Err(refused) =
+                start_route_workers(&leadership, routing, hub, *level, &mut tasks).await
         {
             tracing::debug!(partition = %leadership.partition(), ?refused, "route workers cannot start yet");
             tasks.shutdown().await;
@@ -80,8 +84,9 @@ pub(super) async fn run_route_workers(leadership: Leadership) {
 
 async fn start_route_workers(
     leadership: &Leadership,
-    routing: &HubRouting,
+    routing: &Arc<HubRouting>,
     hub: &HubName,
+    level: Level,
     tasks: &mut JoinSet<()>,
 ) -> Result<(), Refused> {
     // Once leadership is confirmed, the tables contain the event range of every file that earlier leaders committed.
@@ -90,17 +95,34 @@ async fn start_route_workers(
     if stored.iter().any(|worker| worker.routing > routing.etag) {
         return Err(Refused::Unknown);
     }
+    let version = leadership
+        .reader()
+        .routing_version()
+        .map_err(storage_error)?;
+    if level >= Level::V0_8 && version < routing.etag {
+        leadership.propose(SetRoutes::new(routing)).await?;
+    }
     let active: BTreeSet<RouteWorkerId> = routing
-        .routed_endpoints()
+        .routed_endpoints(level)
         .map(|(start, ..)| start.id)
         .collect();
     let table = &leadership.state.route_workers;
+    // The records in memory are newer, and may not be stored yet.
+    let known = stored.iter().cloned().chain(table.all());
+    let cursors = BTreeMap::from_iter(known.map(|worker| (worker.id, worker.record.next)));
     table.retain(&active);
-    for worker in stored.iter().filter(|worker| !active.contains(&worker.id)) {
-        leadership.propose(DeleteRouteWorker(worker.id)).await?;
+    for (id, cursor) in cursors.into_iter().filter(|(id, _)| !active.contains(id)) {
+        tasks.spawn(losses::retire(
+            leadership.clone(),
+            id,
+            cursor,
+            Arc::clone(routing),
+        ));
     }
-    for (start, kind, endpoint) in routing.routed_endpoints() {
+    for (start, kind, endpoint) in routing.routed_endpoints(level) {
         let record = stored_or_initial_record(leadership, start, &stored).await?;
+        let history = RouteHistory::open(leadership, start.id, hub.short()).await;
+        let history = history.map_err(|_| Refused::Unknown)?;
         table.register(StoredRouteWorker {
             id: start.id,
             routing: routing.etag,
@@ -113,7 +135,9 @@ async fn start_route_workers(
             endpoint: endpoint.clone(),
             file_name: String::new(),
         };
-        tasks.spawn(RouteWorker::new(leadership.clone(), start.id, routing, destination).run());
+        tasks.spawn(
+            RouteWorker::new(leadership.clone(), start.id, routing, destination, history).run(),
+        );
     }
     Ok(())
 }
@@ -165,7 +189,7 @@ impl ServeAtLeader for ReadRouteWorkers {
         let mut existing = leadership.state.route_workers.all();
         existing.extend(leadership.reader().route_workers().map_err(storage_error)?);
         let mut reports = Vec::new();
-        for (start, ..) in routing.routed_endpoints() {
+        for (start, ..) in routing.routed_endpoints(leadership.level()) {
             let record = stored_or_initial_record(leadership, start, &existing).await?;
             let oldest = first_event(leadership, record.next).await;
             reports.push(RouteWorkerReport {

@@ -13,6 +13,7 @@
 //! Every step follows from replicated state, so a new leader continues where the last one stopped. The
 //! [`coordinator`] changes the role once all partitions are ready.
 
+pub(crate) mod confirmation;
 pub(super) mod coordinator;
 mod files;
 mod replay;

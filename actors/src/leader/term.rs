@@ -76,14 +76,13 @@ impl LedPartitions {
 
     async fn follow_role(self: Arc<Self>, context: Arc<Context>, handle: PartitionHandle) {
         let mut role = handle.role();
-        let started_at = tokio::time::Instant::now();
         let clock = Arc::new(FallbackClock::default());
         let mut following = Box::pin(clock.follow(&context, &handle));
         loop {
             let current = *role.borrow_and_update();
             let lead = async {
                 if let Role::Leader { term } = current {
-                    site::coordinator::confirm_role_after_start(&context, started_at).await;
+                    site::confirmation::await_confirmation(&context).await;
                     self.lead(&context, &handle, term, &clock).await;
                 }
                 std::future::pending::<()>().await;

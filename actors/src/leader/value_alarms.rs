@@ -5,6 +5,7 @@ mod dry_run;
 
 use std::time::Duration;
 
+use roost_model::Level;
 use roost_model::document::StoredDocument;
 use roost_model::kv::{Key, Keyspace};
 use roost_partition::ValueMonitor;
@@ -26,7 +27,7 @@ pub(super) async fn evaluate_events(leadership: Leadership) {
     let mut meta = leadership.context.meta.clone();
     let mut previous = None;
     loop {
-        let stored = leadership.alarm_rules();
+        let (stored, level) = (leadership.alarm_rules(), leadership.level());
         let result = run(&leadership, stored.as_ref(), &mut previous).await;
         *leadership.state.alarm_survey.lock() = None;
         if let Err(refused) = result {
@@ -35,7 +36,7 @@ pub(super) async fn evaluate_events(leadership: Leadership) {
                 .await;
             continue;
         }
-        while leadership.are_alarm_rules_current(stored.as_ref()) {
+        while leadership.are_alarm_rules_current(stored.as_ref()) && leadership.level() == level {
             if meta.changed().await.is_err() {
                 return;
             }
@@ -64,12 +65,12 @@ async fn run(
             return Ok(());
         }
     }
-    let started_at = leadership.now();
+    let (started_at, level) = (leadership.now(), leadership.level());
     leadership.barrier().await?;
     let owned_rules = rules.clone();
     let monitor = leadership
         .read(move |reader| {
-            let mut monitor = Box::new(ValueMonitor::new(reader, &owned_rules, started_at)?);
+            let mut monitor = Box::new(ValueMonitor::new(reader, &owned_rules, started_at, level)?);
             if let Some(earlier) = earlier {
                 monitor.continue_from(*earlier);
             }
@@ -89,7 +90,7 @@ async fn run(
     };
     let monitor = tokio::select! {
         biased;
-        result = Box::pin(follow_stream(leadership, monitor, stored)) => result?,
+        result = Box::pin(follow_stream(leadership, monitor, stored, level)) => result?,
         never = Box::pin(surveying) => never,
     };
     *previous = Some(monitor);
@@ -101,6 +102,7 @@ async fn follow_stream(
     leadership: &Leadership,
     mut monitor: Box<ValueMonitor>,
     stored: Option<&StoredDocument>,
+    level: Level,
 ) -> Result<Box<ValueMonitor>, Refused> {
     let (hub, partition) = (leadership.context.hub.label(), leadership.partition());
     let metrics = EvaluationMetrics::new(&hub, partition);
@@ -113,7 +115,7 @@ async fn follow_stream(
             .read(move |_| Ok((monitor.step(now)?, monitor)))
             .await?;
         let evaluating = leadership.state.alarm_evaluation.lock().await;
-        if !leadership.are_alarm_rules_current(stored) {
+        if !leadership.are_alarm_rules_current(stored) || leadership.level() != level {
             break;
         }
         metrics.record(&step);

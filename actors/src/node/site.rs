@@ -1,6 +1,7 @@
 //! The rules by which a site compares itself with the other site of its hub.
 
 use std::cmp::Ordering;
+use std::sync::Arc;
 
 use roost_cluster::SiteError;
 use roost_model::document::{SiteRecord, SiteRole};
@@ -8,9 +9,10 @@ use roost_model::feed::{Category, Operation, Severity};
 use roost_model::{ErrorCode, Level, Timestamp};
 use roost_partition::SiteMode;
 
-use super::Context;
+use super::{Context, ServeAtNode};
 use crate::wire::error::HubError;
-use crate::wire::site::SiteSummary;
+use crate::wire::reply::ReplyPort;
+use crate::wire::site::{IsPrimaryConfirmed, SiteSummary};
 
 impl Context {
     /// Returns what this site says about itself.
@@ -48,13 +50,15 @@ impl Context {
         }
     }
 
-    /// Demotes this site if the other has become the primary without it.
+    /// Demotes this site if the other has become the primary without it, and otherwise confirms its role.
     pub async fn observe_peer(&self, peer: &SiteSummary) -> Result<(), HubError> {
         // The local record is at most older than the current one, so this check misses nothing.
         let cluster = self.meta_state().cluster.unwrap_or_default();
         if demotion(&self.hub.site(), cluster, peer).is_some() {
             self.update_site(|site| Ok(demotion(site, cluster, peer)))
                 .await?;
+        } else {
+            self.hub.confirm_role();
         }
         Ok(())
     }
@@ -70,6 +74,12 @@ impl Context {
         } else {
             self.record(operation);
         }
+    }
+}
+
+impl ServeAtNode for IsPrimaryConfirmed {
+    fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
+        reply.send(context.hub.is_role_confirmed() && context.hub.site_role().is_primary());
     }
 }
 

@@ -16,6 +16,10 @@ use roost_partition::LogPage;
 
 pub const VERSION: u8 = 1;
 
+/// Asks a node of the same site whether it knows that the site is still the primary.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct IsPrimaryConfirmed;
+
 /// What a site says about itself in every call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct SiteSummary {

@@ -69,6 +69,6 @@ pub use self::profile::{
 };
 pub use self::retained::{RetainedMessage, RetainedScan, delete_retained};
 pub use self::subscription::{RetainHandling, SubscriptionOptions};
-pub use self::unread::{first_unread, record_skipped_events};
+pub use self::unread::{find_unread, record_skipped_events};
 pub use self::user_name::device_of_user;
 pub use self::user_name::user_of_device;

@@ -17,6 +17,8 @@ const MIN_SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// After a sweep, sleep at least this multiple of its duration.
 const IDLE_FACTOR: u32 = 50;
 
+type RecordLosses = fn(&HubClient, Vec<Entry>) -> BoxFuture<'_, Result<(), Refusal>>;
+
 /// A kind of entry that expires.
 struct ExpiringKind {
     label: &'static str,
@@ -24,7 +26,7 @@ struct ExpiringKind {
     prefix: &'static [u8],
     is_expired: fn(&[u8], Timestamp) -> bool,
     /// Records the loss of the messages that waited for the removed entries.
-    record_losses: fn(&HubClient, Vec<Entry>) -> BoxFuture<'_, Result<(), Refusal>>,
+    record_losses: RecordLosses,
 }
 
 const EXPIRING_KINDS: [ExpiringKind; 2] = [

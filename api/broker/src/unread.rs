@@ -1,7 +1,10 @@
 //! Finds the events that kept sessions and shared subscriptions have not read.
 
 use std::ops::Range;
+use std::sync::Arc;
 
+use futures::future::BoxFuture;
+use roost_actors::node::Context;
 use roost_actors::{HubClient, Recipient};
 use roost_edge::Refusal;
 use roost_model::kv::Keyspace;
@@ -23,7 +26,7 @@ struct Lowest(Vec<Option<SequenceNumber>>);
 ///
 /// # Errors
 /// 503001 if a partition has no leader.
-pub async fn first_unread(client: &HubClient) -> Result<Vec<Option<SequenceNumber>>, Refusal> {
+async fn first_unread(client: &HubClient) -> Result<Vec<Option<SequenceNumber>>, Refusal> {
     let mut lowest = Lowest(client.partitions().map(|_| None).collect());
     let mut add = |_: Recipient<'_>, progress: &Progress| {
         lowest.add_cursors(&progress.cursors);
@@ -33,6 +36,13 @@ pub async fn first_unread(client: &HubClient) -> Result<Vec<Option<SequenceNumbe
     };
     visit_readers(client, &mut add).await?;
     Ok(lowest.0)
+}
+
+/// Tells retention how far the kept sessions have read: a [`FindUnread`](roost_actors::node::unread::FindUnread).
+pub fn find_unread(
+    context: Arc<Context>,
+) -> BoxFuture<'static, Option<Vec<Option<SequenceNumber>>>> {
+    Box::pin(async { first_unread(&HubClient { context }).await.ok() })
 }
 
 /// Records the loss of damaged events that were skipped, for each kept session and shared subscription that had not

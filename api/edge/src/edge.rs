@@ -68,7 +68,7 @@ pub use sign_in::SignIn;
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let folder = tempfile::tempdir()?;
 /// # let cluster = launch(folder.path()).await?;
-/// let hubs = Hubs::start(cluster.clone(), Timings::default(), None, None);
+/// let hubs = Hubs::start(cluster.clone(), Timings::default(), None, None, None);
 /// let edge = Edge::for_hubs(&hubs, roost_model::HubName::parse("hub.example")?);
 ///
 /// // Register a device, and sign a token with its key.

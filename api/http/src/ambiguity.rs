@@ -3,7 +3,7 @@
 //! The REST API reads `tags.zone-2 = 7` as a subtraction, as IoT Hub does. The command line and the dashboard take
 //! their queries from people, who more often mean the name, so they refuse it.
 
-use roost_model::query::{QueryText, Source};
+use roost_model::query::{Ambiguity, QueryText, Source};
 use serde_json::Value;
 
 /// The fields of a job, configuration or alarm rule that hold a condition.
@@ -31,11 +31,7 @@ impl AmbiguousQuery {
     /// # Errors
     /// The text is ambiguous.
     pub fn check(text: QueryText<'_>) -> Result<(), Self> {
-        let warnings = text.warnings();
-        let found = warnings
-            .iter()
-            .find_map(|warning| Self::from_warning(warning));
-        found.map_or(Ok(()), Err)
+        text.ambiguity().map(Self::new).map_or(Ok(()), Err)
     }
 
     /// Checks the queries and conditions in the body of a query, job, configuration or alarm rule.
@@ -55,19 +51,17 @@ impl AmbiguousQuery {
         queries.try_for_each(|query| Self::check(QueryText::Query(query)))
     }
 
-    fn from_warning(warning: &str) -> Option<Self> {
-        let (text, advice) = warning.split_once(" is read as a subtraction: write ")?;
-        let (name, _) = advice.rsplit_once(" for a name")?;
+    fn new(Ambiguity { text, path }: Ambiguity) -> Self {
         let mut subtraction = String::new();
         for part in text.split_inclusive("]]") {
             let (bare, bracketed) = part.split_at(part.find("[[").unwrap_or(part.len()));
             subtraction.extend([&bare.replace('-', " - "), bracketed]);
         }
-        Some(Self {
-            text: text.to_owned(),
-            name: name.to_owned(),
+        Self {
+            text,
+            name: path,
             subtraction,
-        })
+        }
     }
 }
 

@@ -120,9 +120,8 @@ async fn primaryz(
     cluster: web::Data<OnceLock<Cluster>>,
 ) -> HandlerResult {
     RouteLabel::set(&request, readiness::PRIMARY_PATH);
-    let meta = cluster.get().map(Cluster::meta_state).unwrap_or_default();
     let mut reasons = (probes.not_ready)();
-    reasons.extend(readiness::not_primary_reasons(&request, &meta)?);
+    reasons.extend(readiness::not_primary_reasons(&request, cluster.get())?);
     readiness_response(reasons)
 }
 

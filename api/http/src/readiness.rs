@@ -2,7 +2,7 @@
 //! need no credentials, so they give no reasons.
 
 use actix_web::{HttpRequest, HttpResponse, web};
-use roost_cluster::MetaState;
+use roost_cluster::Cluster;
 
 use crate::error::ApiError;
 use crate::observe::{ExpectedErrorStatus, RouteLabel};
@@ -25,8 +25,8 @@ pub(crate) async fn respond_primary(
     shared: web::Data<Shared>,
 ) -> HandlerResult {
     RouteLabel::set(&request, PRIMARY_PATH);
-    let meta = shared.state.edge.cluster_hub().cluster().meta_state();
-    let is_primary = not_primary_reasons(&request, &meta)?.is_empty();
+    let cluster = shared.state.edge.cluster_hub().cluster();
+    let is_primary = not_primary_reasons(&request, Some(cluster))?.is_empty();
     Ok(empty_response(is_primary && is_ready(&shared)))
 }
 
@@ -36,8 +36,9 @@ pub(crate) async fn respond_primary(
 /// Errors: ArgumentInvalid for any other parameter.
 pub(crate) fn not_primary_reasons(
     request: &HttpRequest,
-    meta: &MetaState,
+    cluster: Option<&Cluster>,
 ) -> Result<Vec<String>, ApiError> {
+    let meta = cluster.map(Cluster::meta_state).unwrap_or_default();
     let query = Query::parse(request.query_string())?;
     query.only(&["hub"])?;
     let hubs = match query.get("hub")? {
@@ -50,7 +51,10 @@ pub(crate) fn not_primary_reasons(
     let reasons = hubs.into_iter().filter_map(|hub| {
         let name = meta.hub_name(hub)?;
         let role = meta.site_role(hub);
-        (!role.is_primary()).then(|| format!("this site's role for {name} is {}", role.name()))
+        if role.is_primary() {
+            return cluster?.hub(hub)?.why_site_waits();
+        }
+        Some(format!("this site's role for {name} is {}", role.name()))
     });
     Ok(reasons.collect())
 }

@@ -51,7 +51,10 @@ fn describe(session: &Session, resource: DescribeConfigsResource) -> DescribeCon
         ("message.timestamp.type", "LogAppendTime".to_owned()),
         (
             "retention.bytes",
-            number(retention.partition_size.bytes().into()),
+            match retention.partition_size.bytes() {
+                0 => "-1".to_owned(),
+                bytes => number(bytes.into()),
+            },
         ),
         ("retention.ms", number(retention.age.as_millis())),
     ];

@@ -21,7 +21,7 @@ pub struct EndpointHealth {
     pub kind: EndpointType,
     pub is_paused: bool,
     pub health: Health,
-    /// The route workers' reports, by partition. Empty if no enabled route leads to the endpoint.
+    /// The route workers' reports, by partition. Empty if no enabled route has led to the endpoint.
     pub workers: Vec<RouteWorkerReport>,
 }
 
@@ -43,7 +43,7 @@ pub impl HubClient {
         let prepare = || {
             let stored = self.routing();
             check_precondition(precondition, Some(stored.etag), "the routing")?;
-            let revised = stored.revise(document.clone(), self.now());
+            let revised = stored.revise(document.clone(), self.now(), self.level());
             let revised = revised
                 .and_then(|revised| {
                     check_endpoints(self, &revised.document).map(|()| Arc::new(revised))
@@ -60,7 +60,7 @@ pub impl HubClient {
     /// 503001 when a partition has no leader.
     async fn routing_health(&self) -> Result<Vec<EndpointHealth>, HubError> {
         let routing = self.routing();
-        let routed: Vec<_> = routing.routed_endpoints().collect();
+        let routed: Vec<_> = routing.routed_endpoints(self.level()).collect();
         let partitions = self.partitions().filter(|_| !routed.is_empty());
         let reports =
             try_join_all(partitions.map(|partition| self.ask(partition, ReadRouteWorkers))).await?;

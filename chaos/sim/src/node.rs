@@ -480,7 +480,13 @@ async fn start(
         ..Default::default()
     };
     let files = Some(FileStorage { dir, options });
-    let hubs = Hubs::start(cluster, plan.timings, plan.connector, files);
+    let hubs = Hubs::start(
+        cluster,
+        plan.timings,
+        plan.connector,
+        files,
+        Some(roost_broker::find_unread),
+    );
     let system = hubs.first();
     let edge = Edge::for_hubs(&hubs, plan.hub);
     let offered = Services {

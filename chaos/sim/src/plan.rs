@@ -10,7 +10,7 @@ use roost_actors::Timings;
 use roost_cluster::transport::tcp::CertificatePaths;
 use roost_cluster::{ClusterSettings, HubDefinition, HubSettings, PeerConfig, RaftTimings};
 use roost_model::{
-    ByteSize, EventSources, HubConfiguration, HubName, Level, Limits, MessageSource, Retention,
+    EventSources, HubConfiguration, HubName, Level, Limits, MessageSource, Retention,
 };
 
 use super::node::NodePlan;
@@ -172,7 +172,7 @@ fn configuration(hub: HubName) -> HubConfiguration {
     HubConfiguration {
         retention: Retention {
             age: FOREVER,
-            partition_size: ByteSize::new(u32::MAX.into()),
+            ..Retention::default()
         },
         limits: Limits {
             // A crashed node's message locks must expire before the run ends.

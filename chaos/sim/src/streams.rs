@@ -86,7 +86,10 @@ impl Stream {
         if bounds.next > self.next {
             for batch in replica.reader().events(self.next, READ_BATCH, usize::MAX)? {
                 let header = batch.header;
-                if header.enqueued_at < self.last_enqueued_at {
+                // The stream follows a clock that was set back, but not the skew between leaders.
+                if header.enqueued_at < self.last_enqueued_at
+                    && !self.last_enqueued_at.is_ahead_of(header.enqueued_at)
+                {
                     let partition = self.partition;
                     let base = header.base_sequence;
                     let earlier = self.last_enqueued_at.since(header.enqueued_at);

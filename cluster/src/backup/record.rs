@@ -203,7 +203,8 @@ impl HubRecord {
             )?;
         }
         if let Some(routing) = &self.routing {
-            let revised = routing.revise(routing.document.clone(), Timestamp(u64::MAX));
+            let revised =
+                routing.revise(routing.document.clone(), Timestamp(u64::MAX), Level::NEWEST);
             revised.map_err(invalid("routing"))?;
         }
         for (key, document) in self.documents.iter() {
@@ -352,8 +353,11 @@ mod tests {
     #[test]
     fn a_routing_is_read_from_its_document() {
         let text = r#"{"endpoints":{"alertmanager":[{"name":"a","url":"http://a:9093"}]}}"#;
-        let routing =
-            HubRouting::default().revise(serde_json::from_str(text).unwrap(), Timestamp(1));
+        let routing = HubRouting::default().revise(
+            serde_json::from_str(text).unwrap(),
+            Timestamp(1),
+            Level::NEWEST,
+        );
         let routing = Arc::new(routing.unwrap());
         let nested = codec::encode(NESTED_VERSION, &routing);
         let outer = record();

@@ -1,7 +1,6 @@
 //! Polls the other nodes' clocks and derives the cluster time from them.
 
 mod agreement;
-mod dates;
 mod peer;
 mod reading;
 mod warnings;
@@ -16,7 +15,6 @@ use futures::stream::FuturesUnordered;
 use roost_admin::TimeSource;
 use roost_model::{Incarnation, NodeId};
 
-use self::dates::FutureTimestamps;
 use self::peer::PeerClock;
 use self::reading::Reading;
 use self::warnings::ClockSkewWarnings;
@@ -42,7 +40,6 @@ struct ClockSync {
     /// The clock offset against which adjustments are measured, and the uptime at which it was recorded.
     anchor: (i64, Duration),
     warnings: ClockSkewWarnings,
-    dates: FutureTimestamps,
 }
 
 /// A peer's clock reading, with this node's uptime at the request and at the response.
@@ -67,7 +64,6 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         peers: BTreeMap::new(),
         anchor: (0, Duration::ZERO),
         warnings: ClockSkewWarnings::default(),
-        dates: FutureTimestamps::default(),
     };
     loop {
         sync.update_time(&shared);
@@ -76,7 +72,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         sync.warnings.observe(&offsets, clock.uptime());
         metrics::clock_offsets(shared.meta_state().nodes.keys(), &offsets);
         *clock.offsets.lock() = offsets;
-        sync.dates.check(&shared);
+        measure_dates(&shared);
         let is_time_known = clock.view().source != TimeSource::None;
         tokio::time::sleep(if is_time_known {
             SYNC_INTERVAL
@@ -257,4 +253,15 @@ fn voters(shared: &Shared) -> BTreeSet<NodeId> {
     let meta_voters = meta_voters.filter(|voters| !voters.is_empty());
     let listed = || shared.config.peers.iter().map(|peer| NodeId(peer.id));
     meta_voters.map_or_else(|| listed().collect(), |voters| voters.into_iter().collect())
+}
+
+/// Publishes how far the time of each replica's stream is ahead of cluster time.
+fn measure_dates(shared: &Shared) {
+    let (now, meta) = (shared.clock.now(), shared.meta_state());
+    for partition in shared.partitions() {
+        if let Some(hub) = meta.hub_name(partition.hub_id()) {
+            let newest = partition.reader().bounds().last_enqueued_at;
+            metrics::dated_ahead(hub, partition.id(), newest.since(now));
+        }
+    }
 }

@@ -222,7 +222,7 @@ async fn open(
     let group = shared.open_group(group_id, machine).await?;
     divergence::watch(shared, &group);
     let proposer = Proposer::start(
-        &group,
+        (&group, reader.clone()),
         hosted.id,
         shared.clock.clone(),
         shared.meta_state.clone(),

@@ -173,6 +173,14 @@ impl MetaCommand {
                 key.kind.level()
             }
             Self::Site(_, change) => change.level(),
+            Self::Configure { configuration, .. } => configuration.retention.level(),
+            Self::CreateHub(hub)
+            | Self::Placement(
+                PlacementCommand::CreateHubOn(hub, _)
+                | PlacementCommand::CreateNumberedHub {
+                    definition: hub, ..
+                },
+            ) => hub.settings.configuration.retention.level(),
             _ => Level::FLOOR,
         }
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use roost_model::duration::{to_rough_text, to_text};
-use roost_model::{ByteSize, Retention};
+use roost_model::{ByteSize, Level, Retention};
 use roost_partition::EventUsage;
 
 /// Incompressible events with their index take about this much disk space for each byte. A higher ratio comes from other
@@ -21,7 +21,7 @@ pub(super) fn disk_rate(usage: &EventUsage) -> f64 {
 /// Returns for how many seconds a replica grows until retention deletes as much as arrives.
 fn seconds_of_growth(usage: &EventUsage, retention: &Retention) -> f64 {
     let by_age = usage.bytes_per_second * retention.age.as_secs_f64();
-    let final_bytes = by_age.min(retention.partition_size.bytes() as f64);
+    let final_bytes = by_age.min(retention.size_limit(Level::NEWEST) as f64);
     ((final_bytes - usage.bytes as f64) / usage.bytes_per_second).max(0.0)
 }
 
@@ -50,7 +50,7 @@ pub(super) fn time_until_full(
 /// Returns how far back a hub has all its events. A quiet partition says nothing about that.
 pub(super) fn history(partitions: &[EventUsage], retention: &Retention) -> Duration {
     let is_cut = |usage: &&EventUsage| {
-        usage.is_trimmed && usage.bytes >= retention.partition_size.bytes() / 2
+        usage.is_trimmed && usage.bytes >= retention.size_limit(Level::NEWEST) / 2
     };
     let cut = partitions
         .iter()
@@ -61,7 +61,7 @@ pub(super) fn history(partitions: &[EventUsage], retention: &Retention) -> Durat
         .unwrap_or_default()
 }
 
-/// Returns a warning if the size limit deletes a hub's events before their age, or will.
+/// Returns a warning if a size limit that was set deletes a hub's events before their age, or will.
 pub(super) fn retention_warning(
     hub: &str,
     partitions: &[EventUsage],
@@ -73,7 +73,7 @@ pub(super) fn retention_warning(
         .fold(0.0, f64::max);
     let size = retention.partition_size;
     let needed = rate * retention.age.as_secs_f64();
-    (needed > size.bytes() as f64).then(|| {
+    (needed > retention.size_limit(Level::NEWEST) as f64).then(|| {
         let kept = to_rough_text(Duration::from_secs_f64(size.bytes() as f64 / rate));
         let enough = (needed * SIZE_MARGIN / ByteSize::gibibytes(1).bytes() as f64).ceil();
         format!(
@@ -92,6 +92,7 @@ mod tests {
         Retention {
             age: Duration::from_secs(seconds),
             partition_size: ByteSize::new(bytes),
+            ..Retention::default()
         }
     }
 

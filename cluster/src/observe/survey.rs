@@ -26,8 +26,6 @@ use crate::store::Check;
 
 /// Clock skew above this is reported.
 const MAX_SKEW_SECONDS: f64 = 1.0;
-/// Events with a timestamp further in the future than this are reported.
-const MAX_DATED_AHEAD_SECONDS: f64 = 10.0;
 
 // === impl Hub ===
 
@@ -133,6 +131,7 @@ impl Hub {
             findings.extend(slot_findings(&meta, hub_id, slots));
         }
         findings.extend(sites::of_roles(&meta, modes));
+        findings.extend(sites::of_waiting_primaries(self.cluster()));
         (status, findings)
     }
 }
@@ -219,13 +218,6 @@ fn notes(status: &ClusterStatus) -> Vec<String> {
             )
         })
     });
-    let dates = status.partitions.iter().filter_map(|partition| {
-        let ahead = partition.dated_ahead_seconds?;
-        (ahead > MAX_DATED_AHEAD_SECONDS).then(|| {
-            let by = format_magnitude((ahead * 1000.0) as i64);
-            format!("partition {} has events dated {by} ahead", partition.id)
-        })
-    });
     let upgrade = (status.level < status.newest_level).then(|| {
         "an upgrade is not finished: when all nodes run the new release, and no rollback is needed, run \
          `roost cluster upgrade`"
@@ -239,7 +231,7 @@ fn notes(status: &ClusterStatus) -> Vec<String> {
             hub.name
         )
     });
-    clocks.chain(dates).chain(upgrade).chain(moving).collect()
+    clocks.chain(upgrade).chain(moving).collect()
 }
 
 /// Formats `partition 3` or `partitions 1, 2, 3 and 9 more`.
@@ -368,15 +360,13 @@ mod tests {
     fn clock_skew_future_timestamps_and_an_unfinished_upgrade_are_noted() {
         let mut skewed = status();
         skewed.nodes[2].clock_offset_seconds = Some(-172_800.0);
-        skewed.partitions[0].dated_ahead_seconds = Some(3600.0);
         skewed.level = 1;
         let notes = notes(&skewed);
         assert_eq!(
             notes[0],
             "the clock of node 3 is 2days behind: check its NTP"
         );
-        assert_eq!(notes[1], "partition 0 has events dated 1h ahead");
-        assert!(notes[2].contains("roost cluster upgrade"), "{}", notes[2]);
+        assert!(notes[1].contains("roost cluster upgrade"), "{}", notes[1]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use dashmap::DashMap;
 use parking_lot::{Mutex, RwLock};
@@ -24,6 +25,8 @@ pub(crate) struct HostedHub {
     pub(crate) changes: watch::Sender<u64>,
     pub(crate) space: watch::Sender<HubSpace>,
     pub(crate) replay: Mutex<ReplayProgress>,
+    /// Whether this node has learnt since its start that its site's role is current.
+    pub(crate) is_role_confirmed: AtomicBool,
     pub(crate) deleted: CancellationToken,
     replicas: RwLock<BTreeMap<PartitionId, PartitionHandle>>,
     service: RwLock<Option<Arc<dyn Service>>>,
@@ -39,6 +42,7 @@ impl HostedHub {
             changes: watch::Sender::new(0),
             space: watch::Sender::default(),
             replay: Mutex::default(),
+            is_role_confirmed: AtomicBool::new(false),
             deleted: CancellationToken::new(),
             replicas: RwLock::default(),
             service: RwLock::default(),

@@ -18,9 +18,9 @@ use futures::FutureExt as _;
 use openraft::errors::ClientWriteError;
 use openraft::impls::OneshotResponder;
 use roost_engine::SeededBug;
-use roost_model::{HubId, Level, NodeId};
+use roost_model::{ETag, HubId, Level, NodeId};
 use roost_partition::operation::{Operation, OperationBatch, OperationResult};
-use roost_partition::{AppendEvents, HubEvents};
+use roost_partition::{AppendEvents, HubEvents, Reader, SetRoutes};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
@@ -60,6 +60,9 @@ struct Target {
     raft: Raft,
     log: LogStore,
     role: watch::Receiver<Role>,
+    reader: Reader,
+    /// The version of the hub's routing that the partition is known to have, and the term in which that was seen.
+    stored_routing: Option<(u64, ETag)>,
 }
 
 // === impl Proposer ===
@@ -67,7 +70,7 @@ struct Target {
 impl Proposer {
     /// Starts the partition's proposing task; it ends when the last handle is dropped.
     pub(crate) fn start(
-        group: &Group,
+        (group, reader): (&Group, Reader),
         hub: HubId,
         clock: Arc<dyn Clock>,
         meta: watch::Receiver<Arc<MetaState>>,
@@ -81,6 +84,8 @@ impl Proposer {
                 raft: group.raft.clone(),
                 log: group.log.clone(),
                 role: group.role.clone(),
+                reader,
+                stored_routing: None,
             },
             hub,
             clock,
@@ -192,8 +197,34 @@ fn check(
     }
 }
 
+// === impl Target ===
+
+impl Target {
+    /// Returns the hub's routes if they must precede `entry`, so that its events are routed by the routing of their
+    /// arrival.
+    fn missing_routes(&mut self, meta: &MetaState, hub: HubId, entry: &Entry) -> Option<SetRoutes> {
+        let routing = meta
+            .routing
+            .get(&hub)
+            .filter(|_| meta.level >= Level::V0_8)?;
+        let version = Some((entry.term, routing.etag));
+        if self.stored_routing == version || !entry.operations.iter().any(Operation::changes_hub) {
+            return None;
+        }
+        if self
+            .reader
+            .routing_version()
+            .is_ok_and(|stored| stored >= routing.etag)
+        {
+            self.stored_routing = version;
+            return None;
+        }
+        Some(SetRoutes::new(routing))
+    }
+}
+
 async fn run(
-    target: Target,
+    mut target: Target,
     hub: HubId,
     clock: Arc<dyn Clock>,
     meta: watch::Receiver<Arc<MetaState>>,
@@ -231,7 +262,7 @@ async fn run(
                     let writes = entry.writes;
                     let is_for_device = has_device_write(&entry.operations);
                     batching.note_proposed(writes);
-                    let delivered = submit(&target, hub, clock.as_ref(), &meta, entry).await;
+                    let delivered = submit(&mut target, hub, clock.as_ref(), &meta, entry).await;
                     in_flight.push(delivered.map(move |()| (writes, started.elapsed(), is_for_device)));
                 }
             }
@@ -251,14 +282,17 @@ async fn wait_until(deadline: Option<Instant>) {
 
 /// Hands the entry to the Raft core; the returned future ends when its outcomes are delivered.
 async fn submit(
-    target: &Target,
+    target: &mut Target,
     hub: HubId,
     clock: &dyn Clock,
     meta: &watch::Receiver<Arc<MetaState>>,
-    entry: Entry,
+    mut entry: Entry,
 ) -> impl Future<Output = ()> + use<> {
     debug_assert_eq!(entry.count, 0, "appends are missing from the entry");
     let meta = meta.borrow().clone();
+    if let Some(routes) = target.missing_routes(&meta, hub, &entry) {
+        entry.prepend(routes.into());
+    }
     let batch = OperationBatch {
         at: clock.now(),
         hub: hub_events(&meta, hub, &entry.operations),

@@ -18,7 +18,9 @@ use bincode::{Decode, Encode};
 use serde::Serialize;
 
 pub use self::conditions::{ValueConditions, Verdict};
-pub use self::details::{Acknowledgement, AlarmDetails, AlarmId, AlarmNote, AlarmProgress};
+pub use self::details::{
+    Acknowledgement, AlarmDetails, AlarmField, AlarmId, AlarmNote, AlarmProgress, AlarmSources,
+};
 pub use self::dry_run::{DryRun, DryRunAlarm, DryRunFindings};
 pub use self::fault::{CoverageCounts, Fault, FaultKind, UnjudgedDevice};
 pub use self::handling::{AlarmAction, AlarmFilter, AlarmRefusal};

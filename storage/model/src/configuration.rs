@@ -3,18 +3,20 @@
 //! The first hub is created from the first node's configuration file. After that its configuration is replicated to all
 //! nodes and can change at run time.
 
-use std::fmt::Display;
-use std::time::Duration;
+mod retention;
 
+use std::fmt::Display;
+
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use thiserror::Error;
 
-use crate::byte_size::ByteSize;
+pub use self::retention::Retention;
 use crate::event::{EventSources, MessageSource};
 use crate::excerpt::shorten;
 use crate::id::HubName;
+use crate::level::Level;
 use crate::limits::{
     InvalidLimits, Limits, MAX_ALIASES, MIN_RETENTION_BYTES, MIN_RETENTION_SECONDS,
 };
@@ -41,17 +43,6 @@ pub struct HubConfiguration {
     /// How long events stay readable.
     pub retention: Retention,
     pub limits: Limits,
-}
-
-/// How long events stay readable; the limit that is reached first applies.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
-#[serde(default, deny_unknown_fields)]
-pub struct Retention {
-    /// Events older than this are dropped.
-    #[serde(with = "crate::duration")]
-    pub age: Duration,
-    /// The oldest events are dropped when a partition holds more than this.
-    pub partition_size: ByteSize,
 }
 
 /// An invalid hub setting.
@@ -130,10 +121,14 @@ impl HubConfiguration {
         if self.retention.age.as_secs() < MIN_RETENTION_SECONDS {
             return Err(invalid("retention.age", "must be at least 1 minute"));
         }
-        if self.retention.partition_size.bytes() < MIN_RETENTION_BYTES {
+        if !self.retention.max_age.is_zero() && self.retention.max_age < self.retention.age {
+            let problem = "must be at least retention.age, or 0s for no limit";
+            return Err(invalid("retention.max_age", problem));
+        }
+        if self.retention.size_limit(Level::NEWEST) < MIN_RETENTION_BYTES {
             return Err(invalid(
                 "retention.partition_size",
-                "must be at least 16 MiB",
+                "must be at least 16 MiB, or 0 for no limit",
             ));
         }
         Ok(self.limits.validate()?)
@@ -202,17 +197,6 @@ fn invalid(key: &str, problem: impl Display) -> InvalidConfiguration {
     InvalidConfiguration::Setting {
         key: key.to_owned(),
         problem: problem.to_string(),
-    }
-}
-
-// === impl Retention ===
-
-impl Default for Retention {
-    fn default() -> Self {
-        Self {
-            age: Duration::from_secs(24 * 60 * 60),
-            partition_size: ByteSize::gibibytes(4),
-        }
     }
 }
 

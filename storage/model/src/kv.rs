@@ -94,6 +94,12 @@ pub enum Keyspace {
     KafkaCommits,
     /// One empty entry, whose entity tag tells nodes when to read the partition's enrollments again.
     EnrollmentVersion,
+    /// The [routes](crate::routing::Routes) that apply from a sequence number on.
+    Routes,
+    /// The superseded twins that routes may still read, by identity and sequence number.
+    PastTwin,
+    /// The keys of past twins, by sequence number.
+    PastTwinIndex,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
@@ -156,6 +162,9 @@ impl Keyspace {
                     | Self::PendingAlarm
                     | Self::PastAlarm
                     | Self::PastAlarmIndex
+                    | Self::Routes
+                    | Self::PastTwin
+                    | Self::PastTwinIndex
             )
     }
 }
@@ -192,6 +201,9 @@ impl Key {
             | Keyspace::Partition
             | Keyspace::PastAlarm
             | Keyspace::PastAlarmIndex
+            | Keyspace::PastTwin
+            | Keyspace::PastTwinIndex
+            | Keyspace::Routes
             | Keyspace::ProfileUse
             | Keyspace::PublishRules
             | Keyspace::Retained => return None,

@@ -38,7 +38,7 @@ pub use error::QueryError;
 pub use like::LikePattern;
 pub use number::Number;
 pub use order::SortValue;
-pub use parser::QueryText;
+pub use parser::{Ambiguity, QueryText};
 pub use program::{
     Column, Equality, GroupTerm, Lookup, Output, Program, RootField, Slot, SortKey, SortTerm,
 };

@@ -16,10 +16,12 @@ mod lenient;
 mod message;
 mod revise;
 mod route;
+mod routes;
 mod sample;
 mod secret;
 mod selector;
 mod state;
+mod twin_use;
 mod worker;
 
 pub use body::{UnreadableBody, escaped_units, replace_lone_surrogates};
@@ -33,9 +35,11 @@ pub(crate) use intent::describe_mistake;
 pub use message::{Message, RoutedMessage, twin_for_conditions};
 pub use revise::HubRouting;
 pub use route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteInput, RouteSource};
+pub use routes::Routes;
 pub use sample::Sample;
 pub use secret::{MASK, Secret};
 pub use selector::Selector;
+pub use twin_use::TwinUse;
 pub use worker::{
     Failure, FailureKind, Health, RouteWorkerId, RouteWorkerRecord, RouteWorkerStart, Seal,
     SetAside,

@@ -86,6 +86,17 @@ impl Timestamp {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 
+    /// Returns whether this time is later than `now` by more than correct clocks can differ.
+    pub fn is_ahead_of(self, now: Self) -> bool {
+        const MAX_SKEW: Duration = Duration::from_secs(10);
+        self.since(now) > MAX_SKEW
+    }
+
+    /// Returns whether this time was taken after `earlier`, which may be from a clock that was set back before `now`.
+    pub fn follows(self, earlier: Self, now: Self) -> bool {
+        self > earlier || earlier.is_ahead_of(now) && !self.is_ahead_of(now) && !self.is_never()
+    }
+
     /// Formats as `2026-11-21T08:00:00.0000000Z`: seven fractional digits, as IoT Hub prints. [`Self::NEVER`] is
     /// `0001-01-01T00:00:00`, and a year past 9999 prints as the end of 9999.
     pub fn to_iso(self) -> String {

@@ -25,7 +25,7 @@ use roost_model::file::StoredFile;
 use roost_model::kv::Keyspace;
 use roost_model::plain::Login;
 use roost_model::{
-    BatchHeader, DeviceId, Identity, IdentityRecord, PartitionId, SequenceNumber, Twin,
+    BatchHeader, DeviceId, Identity, IdentityRecord, PartitionId, SequenceNumber, Timestamp, Twin,
 };
 
 pub use self::files::BackupFiles;
@@ -50,6 +50,8 @@ pub struct PartitionBackup {
     /// The latest contiguous range of sequence numbers received; `events` counts the events in it.
     received: Range<SequenceNumber>,
     events: u64,
+    /// The time of the first row in `received`.
+    first_enqueued_at: Option<Timestamp>,
     files: BackupFiles,
 }
 
@@ -84,6 +86,7 @@ impl PartitionBackup {
             tail: Tail::default(),
             received: SequenceNumber::FIRST..SequenceNumber::FIRST,
             events: 0,
+            first_enqueued_at: None,
             files: BackupFiles::default(),
         }
     }
@@ -125,6 +128,12 @@ impl PartitionBackup {
         Ok(rows)
     }
 
+    /// Returns approximately when the oldest event that was read was enqueued.
+    pub fn oldest_event(&self) -> Option<Timestamp> {
+        let in_tail = self.tail.batches.first().map(|it| it.header.enqueued_at);
+        self.first_enqueued_at.or(in_tail)
+    }
+
     /// Validates the next page of events and returns its rows.
     ///
     /// # Errors
@@ -148,8 +157,9 @@ impl PartitionBackup {
             let header = event::decode_header(&row.suffix, &row.value)?;
             if index == 0 && header.base_sequence > self.received.end {
                 self.received = header.base_sequence..header.base_sequence;
-                self.events = 0;
+                (self.events, self.first_enqueued_at) = (0, None);
             }
+            self.first_enqueued_at.get_or_insert(header.enqueued_at);
             if header.next_sequence() > end {
                 return Err(PartitionError::EventMissing(self.received.end));
             }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use parking_lot::RwLock;
-use roost_model::{Identity, Timestamp};
+use roost_model::{Identity, SequenceNumber, Timestamp};
 
 use crate::change_feed::Change;
 use crate::desired_change_buffer::BufferedChange;
@@ -107,6 +107,11 @@ impl<'a> Context<'a> {
             announced: BytesMut::new(),
             announced_count: 0,
         }
+    }
+
+    /// Returns the sequence number that the next event gets, after those that the hub has yet to store.
+    pub(crate) fn next_event(&self) -> SequenceNumber {
+        SequenceNumber(self.row.next.get() + u64::from(self.announced_count))
     }
 
     /// Records a twin or identity change for the change feeds.

@@ -117,11 +117,11 @@ pub use op::{
     LockFileNotification, LockMessages, Locked, MarkFileCopied, MergeIdentity, NewIdentity,
     NotificationLimits, OmittedFields, PurgeQueue, Purged, PutIdentity, PutMode, ReconcileTwins,
     ReconciledTwin, RegenerateKeys, RegistryLimits, Renew, Renewed, ReportTwin, RestoreIdentity,
-    ResubmitDeadLetter, SaveRouteDeadLetters, SaveRouteWorker, SetCheckpoint, SetLogin,
+    ResubmitDeadLetter, SaveRouteDeadLetters, SaveRouteWorker, SetCheckpoint, SetLogin, SetRoutes,
     SettleFeedback, SettleFileNotification, SettleMessage, SlotChange, SlotRefusal, StartUpload,
     StepAction, StepTargets, Subscribe, Subscribed, SweepQueues, Swept, TargetStep, TrimEvents,
-    Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey, WritableFields,
-    WriteSessions,
+    TrimRoutes, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
+    WritableFields, WriteSessions,
 };
 pub use partition::Partition;
 pub use position::{Applied, Payload, Position};

@@ -87,6 +87,8 @@ macros::operations! {
     SaveRouteWorker [17] -> (), it.size_hint();
     DeleteRouteWorker [18] -> ();
     SaveRouteDeadLetters [19] -> (), it.size_hint();
+    SetRoutes [31] -> (), it.size_hint() => Level::V0_8;
+    TrimRoutes [32] -> bool => Level::V0_8;
 
     FileOperation [20] -> op::FileOutcome, it.size_hint();
     JobOperation [22] -> op::JobOutcome, it.size_hint();
@@ -120,6 +122,11 @@ impl Operation {
         /// An estimate of the size of an operation's ids, keys and counters.
         const OVERHEAD: usize = 256;
         OVERHEAD + self.variable_size()
+    }
+
+    /// Returns whether the operation concerns the hub's data, rather than this site's log.
+    pub fn changes_hub(&self) -> bool {
+        !matches!(self, Self::ChangeSite(_) | Self::ChangeSlot(_))
     }
 
     /// Applies the operation. The outer error stops the replica.

@@ -89,6 +89,7 @@ impl Repartition {
             .collect::<Result<Vec<_>, _>>()?;
         for (index, source) in sources.iter().enumerate() {
             self.distribute(source, index, &targets)?;
+            derived::keep_moved_twins(source, &counters[index], &targets[index], self.count)?;
             files::stage(source, &targets)?;
         }
         jobs::distribute(&sources, &targets)?;

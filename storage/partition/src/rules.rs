@@ -71,6 +71,9 @@ pub(crate) struct ApplyRules {
     pub(crate) enforces_revocations: bool,
     /// The entry has a digest, which a standby stores when it replays the entry.
     pub(crate) has_digest: bool,
+
+    /// Enqueue times and the times of last messages follow a clock that was set back.
+    pub(crate) follows_clock: bool,
 }
 
 impl ApplyRules {
@@ -115,6 +118,8 @@ impl ApplyRules {
             packs_events: since_0_7,
             enforces_revocations: since_0_7,
             has_digest: since_0_7,
+
+            follows_clock: level.0 >= Level::V0_8.0,
         }
     }
 }

@@ -36,6 +36,10 @@ pub(crate) struct Sessions {
     relays: Relays,
     /// Whether [`Sessions::allow_gaps`] has ever been called.
     has_allowed_gaps: bool,
+    /// The time of the last log entry that [follows the clock](crate::rules::ApplyRules::follows_clock).
+    now: Option<Timestamp>,
+    /// Whether a session's time was set back since the rows were written. [`Sessions::replay`] would not repeat that.
+    has_corrected_time: bool,
 }
 
 #[derive(Debug)]
@@ -100,12 +104,27 @@ impl Sessions {
         self.devices
     }
 
-    /// Returns the time of the last telemetry in the sessions of a device and its modules.
-    pub(crate) fn last_message_at(&self, device: &[u8]) -> Timestamp {
-        self.modules_of(device)
-            .chain(self.get(device))
-            .filter_map(SessionState::last_message_at)
-            .fold(Timestamp::NEVER, Timestamp::max)
+    /// Returns the time of the last telemetry of a device and its modules, given the time that was `saved` for it.
+    pub(crate) fn last_message_at(&self, device: &[u8], saved: Option<Timestamp>) -> Timestamp {
+        let sessions = self.modules_of(device).chain(self.get(device));
+        let current = sessions.filter_map(SessionState::last_message_at);
+        let current = current.max_by_key(|at| (!self.is_ahead(*at), *at));
+        let saved = saved.filter(|at| current.is_none() || !self.is_ahead(*at));
+        current.max(saved).unwrap_or(Timestamp::NEVER)
+    }
+
+    pub(crate) fn set_time(&mut self, now: Timestamp) {
+        self.now = Some(now);
+    }
+
+    /// Returns whether `time` is from a clock that has since been set back.
+    fn is_ahead(&self, time: Timestamp) -> bool {
+        self.now.is_some_and(|now| time.is_ahead_of(now))
+    }
+
+    /// Returns whether the rows must be written before the sessions can be recovered.
+    pub(crate) fn has_corrected_time(&self) -> bool {
+        self.has_corrected_time
     }
 
     pub(crate) fn index(&self) -> &SessionIndex {
@@ -247,6 +266,10 @@ impl Sessions {
         if sequence - last > 1 && !entry.allows_gaps {
             return Verdict::Refuse(AppendRejection::OutOfOrder { expected: last + 1 });
         }
+        if self.now.is_some() && entry.state.last_activity_at.is_ahead_of(at) {
+            entry.state.last_activity_at = at;
+            self.has_corrected_time = true;
+        }
         if entry.advance(sequence, at) {
             self.dirty.push(key.into());
         }
@@ -309,6 +332,7 @@ impl Sessions {
 
     /// Calls `write` for each dirty session in key order, and marks it clean.
     pub(crate) fn write_dirty(&mut self, mut write: impl FnMut(&[u8], &SessionState)) {
+        self.has_corrected_time = false;
         let mut keys = std::mem::take(&mut self.dirty);
         keys.sort_unstable();
         for key in keys {

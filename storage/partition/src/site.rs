@@ -40,25 +40,36 @@ pub(crate) fn apply_entry(
         index,
         mode: context.site.clone(),
     };
-    apply_each(batch, context, |operation, context| match operation {
-        Operation::ChangeSite(change) => Ok(if entry.apply(&change, context)? {
-            Ok(Output::ChangeSite(()))
-        } else {
-            Err(OperationError::WrongSiteMode)
-        }),
-        _ if entry.admits(&operation, &context.site) => operation.apply(context),
-        _ => Ok(Err(OperationError::Skipped)),
-    })
+    let is_admitted = entry.mode.accepts_writes();
+    apply_each(
+        batch,
+        is_admitted,
+        context,
+        |operation, context| match operation {
+            Operation::ChangeSite(change) => Ok(if entry.apply(&change, context)? {
+                Ok(Output::ChangeSite(()))
+            } else {
+                Err(OperationError::WrongSiteMode)
+            }),
+            _ if entry.admits(&operation, &context.site) => operation.apply(context),
+            _ => Ok(Err(OperationError::Skipped)),
+        },
+    )
 }
 
-/// Calls `apply` for each operation at the batch's time, and stores the hub's own events.
+/// Calls `apply` for each operation at the batch's time, and stores the hub's own events. `is_admitted` tells whether
+/// the batch may change the hub's data.
 fn apply_each(
     batch: OperationBatch,
+    is_admitted: bool,
     context: &mut Context<'_>,
     apply: impl Fn(Operation, &mut Context<'_>) -> Result<OperationResult, PartitionError>,
 ) -> Result<Vec<OperationResult>, PartitionError> {
     context.at = batch.at;
     context.hub = batch.hub;
+    if is_admitted && batch.operations.iter().any(Operation::changes_hub) {
+        context.follow_clock()?;
+    }
     let results = batch
         .operations
         .into_iter()

@@ -40,6 +40,7 @@
 
 pub(crate) mod alarm;
 pub(crate) mod checkpoint;
+pub(crate) mod clock_steps;
 pub(crate) mod entry;
 pub(crate) mod event;
 pub(crate) mod feedback;
@@ -56,6 +57,7 @@ pub(crate) mod prefix;
 pub(crate) mod queue;
 pub(crate) mod queue_expiry;
 pub(crate) mod route_worker;
+pub(crate) mod routes;
 pub(crate) mod rows;
 pub(crate) mod session;
 pub(crate) mod site;

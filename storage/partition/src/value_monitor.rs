@@ -17,9 +17,11 @@ mod inspection;
 mod latest;
 mod loading;
 mod phases;
+mod repeats;
 mod rule_set;
 mod rules;
 mod senders;
+mod sources;
 mod survey;
 mod transition;
 
@@ -31,7 +33,7 @@ use parking_lot::Mutex;
 use roost_model::document::AlarmRules;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::query::{Lookup, Program};
-use roost_model::{DeviceId, SequenceNumber, Timestamp};
+use roost_model::{DeviceId, Level, SequenceNumber, Timestamp};
 
 use self::alarms::MAX_CHANGES;
 use self::coverage::Coverage;
@@ -96,9 +98,10 @@ impl ValueMonitor {
         reader: &Reader,
         rules: &AlarmRules,
         now: Timestamp,
+        level: Level,
     ) -> Result<Self, PartitionError> {
         let feed = reader.follow_alarm_changes(Change::AlarmCleared);
-        let rules = Rules::compile(rules, now)?;
+        let rules = Rules::compile(rules, now, level)?;
         let cursor = reader.alarm_cursor()?;
         let starts_at = rules.starts_at().unwrap_or(Timestamp::MAX);
         let next = match cursor {

@@ -6,7 +6,6 @@ use roost_model::exponential_backoff;
 use roost_model::routing::{Failure, FailureKind};
 use tokio::time::sleep;
 
-use super::first_event;
 use super::forward::MAX_PROBES;
 use super::worker::{LogKind, RouteWorker};
 
@@ -44,16 +43,8 @@ impl RouteWorker {
         self.metrics.failures.increment(1);
         if !is_backpressure && self.may_log(LogKind::Failure) {
             let reason = &failure.reason;
-            let is_urgent = self.is_near_retention().await;
             self.record_operation("endpointUnhealthy", Some(reason));
-            if is_urgent {
-                tracing::error!(
-                    reason,
-                    "the endpoint is failing, and its oldest pending message is past half of its retention period"
-                )
-            } else {
-                tracing::warn!(reason, "the endpoint is failing; its messages stay queued")
-            }
+            tracing::warn!(reason, "the endpoint is failing; its messages stay queued");
         }
         // A new message ends the backoff early: it may prove the endpoint healthy, and must not wait for refused ones.
         let probed_to = self
@@ -77,23 +68,6 @@ impl RouteWorker {
             () = sleep(backoff) => self.failures += 1,
             () = new_message => {}
             () = self.control.wake.notified() => {}
-        }
-    }
-
-    /// Returns whether the backlog has reached half of the retention limit, by age or size.
-    fn is_near_retention(&self) -> impl Future<Output = bool> + use<> {
-        let leadership = self.leadership.clone();
-        let cursor = self.cursor();
-        let (pending_bytes, half) = self.backlog_bytes();
-        async move {
-            let (Some(settings), Ok(Some((_, oldest)))) = (
-                leadership.settings(),
-                first_event(&leadership, cursor).await,
-            ) else {
-                return false;
-            };
-            leadership.now().since(oldest) > settings.configuration.retention.age / 2
-                || pending_bytes > half
         }
     }
 }

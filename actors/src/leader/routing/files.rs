@@ -19,7 +19,7 @@ use super::{dead_letters, first_event, read};
 
 /// How often the backlog's size is checked while a span is open.
 const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Names tried per file: the plain name, one with the content's digest, and another in case a twin changed meanwhile.
+/// Names tried per file: the plain name, one with the content's digest, and another in case the content changed meanwhile.
 const MAX_NAMES: usize = 3;
 
 /// The range of the next file.
@@ -129,10 +129,12 @@ impl RouteWorker {
         let end_of_stream = self.leadership.reader().bounds().next;
         let Some((first, first_enqueued_at)) = first_event(&self.leadership, self.cursor()).await?
         else {
+            self.note_missing(self.cursor()..end_of_stream);
             self.advance(end_of_stream);
             self.clear_failure();
             return Ok(None);
         };
+        self.note_missing(self.cursor()..first);
         let closes_at = first_enqueued_at.saturating_add(settings.span);
         let timer = Instant::now() + closes_at.since(self.leadership.now()).min(settings.span);
         let mut span = Span {

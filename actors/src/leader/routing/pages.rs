@@ -1,15 +1,15 @@
 //! Reads events page by page, and selects those of one endpoint.
 
 use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use std::ops::Range;
 use std::sync::Arc;
 
-use roost_model::routing::{Failure, Message, RoutedMessage, Selector, twin_for_conditions};
+use roost_model::routing::{Failure, Message, RoutedMessage, twin_for_conditions};
 use roost_model::{PartitionId, SequenceNumber, StoredBatch};
 use roost_partition::{PartitionError, Reader};
 use serde_json::Value as Json;
 
+use super::rules::Rules;
 use super::{backlog, read, unreadable};
 use crate::leader::Leadership;
 
@@ -34,6 +34,8 @@ pub(super) struct Page {
 pub(super) struct Selection {
     pub(super) covers: Range<SequenceNumber>,
     pub(super) messages: Vec<RoutedMessage>,
+    /// The numbers in `covers` that have no event, because of a restore or of damage.
+    pub(super) missing: Vec<Range<SequenceNumber>>,
     /// The number of times that a condition evaluated to undefined.
     pub(super) undefined: u64,
     pub(super) first_undefined: Option<(String, String)>,
@@ -43,14 +45,14 @@ pub(super) struct Selection {
 /// only for events at or after `counted_to`.
 pub(super) async fn select(
     leadership: &Leadership,
-    selector: &Arc<Selector>,
+    rules: &Rules,
     range: Range<SequenceNumber>,
     counted_to: SequenceNumber,
 ) -> Result<Selection, Failure> {
     let page = page_at(leadership, range.start).await?;
-    let selector = Arc::clone(selector);
+    let rules = rules.clone();
     read(leadership, move |reader| {
-        page.select(&selector, range, counted_to, reader)
+        page.select(&rules, range, counted_to, reader)
     })
     .await
 }
@@ -92,32 +94,44 @@ impl Page {
 
     fn select(
         &self,
-        selector: &Selector,
+        rules: &Rules,
         range: Range<SequenceNumber>,
         counted_to: SequenceNumber,
         reader: &Reader,
     ) -> Result<Selection, PartitionError> {
+        let end = self.covers.end.min(range.end).min(rules.events.end);
         let mut selection = Selection {
-            covers: self.covers.start.max(range.start)..self.covers.end.min(range.end),
+            covers: self.covers.start.max(range.start).min(end)..end,
             ..Selection::default()
         };
+        let selector = &rules.selector;
         let reads_twin = selector.reads_twin();
-        let mut twins = HashMap::new();
+        // Each sender's twin, and the first event that may have another.
+        let mut twins = HashMap::<_, (Json, SequenceNumber)>::new();
+        let mut expected = selection.covers.start;
         let mut bytes = 0;
         for message in self
             .messages
             .iter()
-            .filter(|one| range.contains(&one.sequence))
+            .filter(|one| (range.start..end).contains(&one.sequence))
         {
+            if expected < message.sequence {
+                selection.missing.push(expected..message.sequence);
+            }
+            expected = message.sequence.next();
             if twins.len() > CACHED_TWINS {
                 twins.clear();
             }
-            let twin = match reads_twin.then(|| twins.entry(&message.sender)) {
-                None => &Json::Null,
-                Some(Entry::Occupied(existing)) => &*existing.into_mut(),
-                Some(Entry::Vacant(vacant)) => {
-                    &*vacant.insert(twin_for_conditions(reader.twin(&message.sender)?.view()))
+            let twin = if reads_twin {
+                let (twin, until) = twins.entry(&message.sender).or_default();
+                let event = message.sequence.max(rules.twins_from);
+                if event >= *until {
+                    let (stored, next) = reader.twin_at(&message.sender, event)?;
+                    (*twin, *until) = (twin_for_conditions(stored.view()), next);
                 }
+                &*twin
+            } else {
+                &Json::Null
             };
             let selected = selector.select(message, twin, |route| {
                 if message.sequence >= counted_to {
@@ -133,6 +147,9 @@ impl Page {
                 selection.covers.end = message.sequence.next();
                 break;
             }
+        }
+        if expected < selection.covers.end {
+            selection.missing.push(expected..selection.covers.end);
         }
         Ok(selection)
     }

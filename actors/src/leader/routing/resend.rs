@@ -1,10 +1,13 @@
-//! Resends dead letters with the current routes and enrichments. A message that fails again stays dead-lettered.
+//! Resends dead letters with the current routes and enrichments, and the twins of their arrival. A message that fails
+//! again stays dead-lettered.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use roost_model::routing::{Failure, FailureKind, FileSettings, RoutedMessage, Seal};
 
 use super::dead_letters;
+use super::rules::Rules;
 use super::worker::{RouteWorker, with_timeout};
 
 /// After this many consecutive failures, the endpoint is considered down and the request is dropped.
@@ -27,8 +30,14 @@ impl RouteWorker {
         let mut resent_to = range.end;
         if let Some((first, last)) = listed.first().zip(listed.last()) {
             self.settled = self.settled.split_off(&self.cursor());
+            let rules = Rules {
+                selector: Arc::clone(&self.selector),
+                ..self.rules_at(*first).await?
+            };
             let mut page = self
-                .select_among(*first..last.next(), |sequence| listed.contains(&sequence))
+                .select_among(&rules, *first..last.next(), |sequence| {
+                    listed.contains(&sequence)
+                })
                 .await?;
             let should_continue = match files {
                 Some(settings) => {

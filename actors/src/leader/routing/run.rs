@@ -11,8 +11,8 @@ use crate::node::sink::Destination;
 
 /// A connection without messages is closed after this time.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often a paused worker counts the events lost to retention.
-const PAUSED_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// How often a paused worker counts the events lost to retention, and one without a route moves its cursor.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 impl RouteWorker {
     pub(super) fn run(mut self) -> impl Future<Output = ()> {
@@ -29,10 +29,14 @@ impl RouteWorker {
         let deliver = async move {
             loop {
                 self.wait_for_events().await;
-                let delivered = if is_paused {
-                    self.wait_while_paused().await
-                } else {
-                    self.deliver(files.as_ref()).await
+                let delivered = match self.skip_unrouted().await {
+                    Ok(false) if is_paused => self.wait_while_paused().await,
+                    Ok(false) => self.deliver(files.as_ref()).await,
+                    Ok(true) => {
+                        sleep(IDLE_CHECK_INTERVAL).await;
+                        continue;
+                    }
+                    Err(failure) => Err(failure),
                 };
                 if let Err(failure) = delivered {
                     self.back_off(failure).await;
@@ -40,6 +44,28 @@ impl RouteWorker {
             }
         };
         deliver.instrument(span)
+    }
+
+    /// Moves the cursor past the events that arrived while no route led to the endpoint. Returns `true` if there is still
+    /// no route, and nothing is left to deliver.
+    async fn skip_unrouted(&mut self) -> Result<bool, Failure> {
+        let end = self.leadership.reader().bounds().next;
+        self.stop_if_outdated().await;
+        while self.cursor() < end && self.inspect(|record| record.seal.is_none()) {
+            let rules = self.rules_at(self.cursor()).await?;
+            if rules.is_routed {
+                break;
+            }
+            self.damaged.clear();
+            self.advance(rules.events.end.min(end));
+        }
+        let is_idle = !self.is_routed && self.cursor() >= end;
+        if is_idle {
+            self.sink = None;
+            self.control.resend.lock().clear();
+            self.clear_failure();
+        }
+        Ok(is_idle)
     }
 
     /// Resends one page of dead letters, then delivers pending events, so that neither starves the other.
@@ -76,7 +102,7 @@ impl RouteWorker {
 
     async fn wait_while_paused(&mut self) -> Result<(), Failure> {
         self.skip_lost(self.leadership.reader().bounds().begin);
-        sleep(PAUSED_CHECK_INTERVAL).await;
+        sleep(IDLE_CHECK_INTERVAL).await;
         Ok(())
     }
 }

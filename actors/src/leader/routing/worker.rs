@@ -1,6 +1,6 @@
 //! The route worker of one endpoint in one partition. One page is in flight at a time, which keeps per-device order.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +20,7 @@ use super::cleared::ClearedAlarms;
 use super::handover::Handover;
 use super::legacy_format::LegacyFormat;
 use super::pages::{self, Selection};
+use super::rules::{END, RouteHistory, Rules};
 use super::table::Control;
 use super::window::Window;
 use crate::leader::Leadership;
@@ -51,7 +52,14 @@ pub(super) struct RouteWorker {
     /// The number of backoff delays since the last success.
     pub(super) failures: u32,
     pub(super) alerts: AlertState,
+    /// The current routes and enrichments.
     pub(super) selector: Arc<Selector>,
+    /// `None` until the upgrade to 0.8 is finished, when all events are judged by `selector`.
+    history: Option<RouteHistory>,
+    /// Whether an enabled route leads to the endpoint now.
+    pub(super) is_routed: bool,
+    /// The start and the end of each range after the cursor that has no events.
+    pub(super) damaged: BTreeMap<SequenceNumber, SequenceNumber>,
     /// Restrictions on the sink's connections. `None` for the first hub.
     confinement: Option<Confinement>,
     has_short_ids: bool,
@@ -88,6 +96,7 @@ impl RouteWorker {
         id: RouteWorkerId,
         routing: &HubRouting,
         destination: Destination,
+        history: Option<RouteHistory>,
     ) -> Self {
         let hub = &destination.hub;
         let endpoint = &destination.endpoint.name;
@@ -106,6 +115,9 @@ impl RouteWorker {
             .unwrap_or_default();
         Self {
             selector: Arc::new(Selector::new(&routing.document, endpoint, hub.short())),
+            history,
+            is_routed: routing.document.is_routed(endpoint),
+            damaged: BTreeMap::new(),
             metrics: RouteWorkerMetrics::new(hub.as_str(), endpoint, destination.partition),
             alerts: AlertState::new(&destination, routing),
             confinement,
@@ -174,9 +186,12 @@ impl RouteWorker {
         let leadership = &self.leadership;
         let share = backlog(leadership, self.cursor()) as f64
             / backlog(leadership, SequenceNumber::FIRST).max(1) as f64;
-        let retained = leadership
-            .settings()
-            .map(|settings| settings.configuration.retention.partition_size.bytes());
+        let retained = leadership.settings().map(|settings| {
+            settings
+                .configuration
+                .retention
+                .size_limit(leadership.level())
+        });
         (
             (share * leadership.reader().event_bytes() as f64) as u64,
             retained.unwrap_or(u64::MAX) / 2,
@@ -188,21 +203,45 @@ impl RouteWorker {
         &mut self,
         range: Range<SequenceNumber>,
     ) -> Result<Selection, Failure> {
-        self.select_among(range, |_| true).await
+        let rules = self.rules_at(range.start).await?;
+        self.select_among(&rules, range, |_| true).await
     }
 
-    /// Like [`RouteWorker::select`], but returns only the messages that satisfy `predicate`.
+    pub(super) async fn rules_at(&mut self, event: SequenceNumber) -> Result<Rules, Failure> {
+        match &mut self.history {
+            Some(history) => history.rules_at(&self.leadership, event).await,
+            None => Ok(Rules {
+                selector: Arc::clone(&self.selector),
+                events: SequenceNumber::FIRST..END,
+                twins_from: SequenceNumber::FIRST,
+                is_routed: true,
+            }),
+        }
+    }
+
+    /// Never returns if the routing has changed, because the events that were just read may be newer than the worker's
+    /// routes. The worker is about to be replaced then.
+    pub(super) fn stop_if_outdated(&self) -> impl Future<Output = ()> + use<> {
+        let newest = self.leadership.context.routing();
+        let is_outdated = newest.is_none_or(|newest| newest.etag != self.routing);
+        async move {
+            if is_outdated {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    /// Like [`RouteWorker::select`], but by `rules`, and returns only the messages that satisfy `predicate`.
     pub(super) async fn select_among(
         &mut self,
+        rules: &Rules,
         range: Range<SequenceNumber>,
         predicate: impl Fn(SequenceNumber) -> bool,
     ) -> Result<Selection, Failure> {
-        let mut page =
-            pages::select(&self.leadership, &self.selector, range, self.counted_to).await?;
-        let newest = self.leadership.context.routing();
-        if newest.is_none_or(|newest| newest.etag != self.routing) {
-            // The routing has changed, and the page may have newer events. Wait for this worker to be replaced.
-            std::future::pending::<()>().await;
+        let mut page = pages::select(&self.leadership, rules, range, self.counted_to).await?;
+        self.stop_if_outdated().await;
+        for missing in page.missing.drain(..) {
+            self.note_missing(missing);
         }
         self.counted_to = self.counted_to.max(page.covers.end);
         self.metrics.undefined.increment(page.undefined);
@@ -317,6 +356,7 @@ impl RouteWorker {
     /// Moves the cursor: no event before `next` is pending any more.
     pub(super) fn advance(&mut self, next: SequenceNumber) {
         if next > self.cursor() {
+            self.count_damaged(self.cursor()..next);
             self.update(|record| (record.next, record.seal) = (next, None));
             self.settled = self.settled.split_off(&next);
         }
@@ -389,22 +429,6 @@ impl RouteWorker {
             let event = message.id();
             let identity = &message.sender;
             tracing::warn!(event, %identity, reason, "dead-lettering a message that the endpoint cannot accept");
-        }
-    }
-
-    /// Advances the cursor to `begin` if retention has removed events that were not yet routed.
-    pub(super) fn skip_lost(&mut self, begin: SequenceNumber) {
-        if self.cursor() < begin {
-            let lost = super::count_events(&self.leadership, self.cursor()..begin);
-            let now = self.leadership.now();
-            self.update(|record| record.skip_events(begin, lost, now));
-            self.metrics.lost.increment(lost);
-            if lost > 0 && self.may_log(LogKind::Lost) {
-                tracing::error!(
-                    lost,
-                    "retention deleted events before they were routed to the endpoint"
-                );
-            }
         }
     }
 

@@ -5,71 +5,20 @@ use std::time::Duration;
 
 use roost_model::document::{SiteRecord, SiteRole};
 use roost_partition::SiteMode;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::ask::site::Peer;
 use crate::leader::Leadership;
 use crate::node::site::{has_handed_over, replicated_time, site_error};
 use crate::node::{Context, random};
 use crate::wire::error::HubError;
-use crate::wire::site::{SiteOperation, SiteSummary};
+use crate::wire::site::SiteOperation;
 
 /// How often the role is checked. Other nodes are asked only while a failover is under way.
 const ROLE_INTERVAL: Duration = Duration::from_millis(50);
 /// How soon a former primary that returns learns that it must stop.
 const EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);
 const ADVANCE_INTERVAL: Duration = Duration::from_secs(5);
-/// A leader that is elected this soon after its replica has started may belong to a site that was down as a whole.
-const START_PERIOD: Duration = Duration::from_secs(30);
-/// How long such a leader waits for the other site, unless `node.standby_check_timeout` is set.
-const DEFAULT_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Demotes a returning primary before it serves, if the other site was promoted meanwhile and answers in time.
-pub(crate) async fn confirm_role_after_start(context: &Context, started_at: Instant) {
-    let limit = context
-        .cluster
-        .standby_check_timeout()
-        .unwrap_or(DEFAULT_CHECK_TIMEOUT);
-    if started_at.elapsed() < START_PERIOD.max(limit)
-        && let Some(summary) = Box::pin(ask_standby(context, limit)).await
-    {
-        while Box::pin(context.observe_peer(&summary)).await.is_err() {
-            sleep(ROLE_INTERVAL).await;
-        }
-    }
-}
-
-/// Asks the other site for its role, and retries for as long as another attempt can begin within `limit`. Returns `None`
-/// if there is no answer, or once this site is not a primary with a standby.
-async fn ask_standby(context: &Context, limit: Duration) -> Option<SiteSummary> {
-    let start = Instant::now();
-    let remaining = || limit.saturating_sub(start.elapsed());
-    let mut has_warned = false;
-    loop {
-        let site = context.hub.site();
-        if site.role != SiteRole::Primary || site.peer.is_none() {
-            return None;
-        }
-        // A site that may not connect to its standby waits too, because the standby can call and demote it.
-        let exchange = async { Peer::of(context, &site)?.exchange().await };
-        let error = match timeout(remaining(), exchange).await.ok()? {
-            Ok(summary) => return Some(summary),
-            Err(error) => error,
-        };
-        if remaining() <= EXCHANGE_INTERVAL {
-            return None;
-        }
-        if !std::mem::replace(&mut has_warned, true) {
-            tracing::warn!(
-                hub = context.hub.label(),
-                %error,
-                ?limit,
-                "a partition serves no requests until the standby answers or node.standby_check_timeout expires"
-            );
-        }
-        sleep(EXCHANGE_INTERVAL).await;
-    }
-}
 
 /// Leader task, whether or not the leader serves clients. Never returns.
 pub(crate) async fn coordinate_site(leadership: Leadership) {

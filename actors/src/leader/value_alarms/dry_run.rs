@@ -76,9 +76,11 @@ async fn begin_pass(
     max_events: u64,
 ) -> Result<Box<AlarmDryRun>, Refused> {
     let rules = rules.clone();
-    let times = from..leadership.now();
+    let (times, level) = (from..leadership.now(), leadership.level());
     leadership
-        .read(move |reader| AlarmDryRun::new(reader, &rules, times, max_events).map(Box::new))
+        .read(move |reader| {
+            AlarmDryRun::new(reader, &rules, times, max_events, level).map(Box::new)
+        })
         .await
 }
 

@@ -73,7 +73,9 @@ struct MqttSection {
 pub(crate) struct RetentionSchema {
     /// For example `7days`; at least one minute.
     age: Option<String>,
-    /// The size limit of each partition, for example `20 GiB`; at least 16 MiB.
+    /// The age at which events are deleted even if a route or kept session is waiting for them; `0s` for no limit.
+    max_age: Option<String>,
+    /// The size limit of each partition, for example `20 GiB`; at least 16 MiB, or `0 B` for no limit.
     partition_size: Option<String>,
 }
 

@@ -3,9 +3,10 @@
 use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, HubClient, OmittedFields};
 use roost_broker::LoginChange;
+use roost_model::plain::Login;
 use roost_model::throttle::OperationClass;
 use roost_model::twin::{SectionChange, check_object_count};
-use roost_model::{Generation, Identity, Limits, Status};
+use roost_model::{Generation, Identity, IdentityRecord, Limits, Status};
 
 use super::authentication::{change_thumbprints, check_has_keys};
 use super::reader;
@@ -55,6 +56,26 @@ impl ParsedLine {
     /// Returns whether the line has keys or thumbprints, or a type that needs neither.
     pub(super) fn has_credentials(&self) -> bool {
         matches!(&self.operation, BulkOperation::Put { draft, .. } if draft.authentication.is_some())
+    }
+
+    /// Omits the status and the credentials that equal the stored ones, so that the line cannot undo a revocation that is
+    /// made before it is written.
+    pub(super) fn omit_unchanged(&mut self, record: &IdentityRecord, login: Option<&Login>) {
+        let BulkOperation::Put { draft, .. } = &mut self.operation else {
+            return;
+        };
+        self.omitted.status |= draft.status == Status::Enabled && record.is_enabled();
+        if draft
+            .authentication
+            .take_if(|it| *it == record.authentication)
+            .is_some()
+        {
+            (self.has_chosen_type, self.thumbprint_change) = (false, None);
+        }
+        if let (Some(change), Some(login)) = (&mut self.login, login) {
+            change.primary.take_if(|it| *it == login.primary);
+            change.secondary.take_if(|it| *it == login.secondary);
+        }
     }
 
     /// Returns the generation to keep for the line's identity.

@@ -76,7 +76,7 @@ impl RollbackGuard {
             .collect()
             .await;
         for (line, stored) in lines.into_iter().zip(stored) {
-            if let Ok(parsed) = &*line
+            if let Ok(parsed) = line
                 && let Err(error) = self.check_line(parsed, stored)
             {
                 *line = Err(error);
@@ -86,10 +86,10 @@ impl RollbackGuard {
 
     fn check_line(
         &mut self,
-        line: &ParsedLine,
+        line: &mut ParsedLine,
         stored: Result<Option<Stored>, HubError>,
     ) -> Result<(), ApiError> {
-        let identity = line.operation.identity();
+        let identity = &line.operation.identity().clone();
         if matches!(line.operation, BulkOperation::Delete { .. }) {
             if self.deleted.len() < MAX_DELETIONS {
                 self.deleted.insert(identity.clone());
@@ -103,7 +103,11 @@ impl RollbackGuard {
         let follows_refusal =
             identity.is_module() && self.refused.as_ref() == Some(&identity.device);
         let cause = match stored? {
-            Some(stored) => self.rollback(line, &stored),
+            Some(stored) => {
+                let cause = self.rollback(line, &stored);
+                line.omit_unchanged(&stored.0, stored.1.as_ref());
+                cause
+            }
             None if follows_refusal && line.has_credentials() => {
                 Some("belongs to a device whose line was refused")
             }

@@ -1,4 +1,4 @@
-//! `/admin/hub/standby` and `/admin/hub/demote`: the routes of a pair of sites that need the rights of the hub's owner.
+//! `/admin/hub/standby`, `demote` and `confirm`: the routes of a pair of sites that need the rights of the hub's owner.
 
 use actix_web::web::Bytes;
 use futures::{Stream, StreamExt as _, stream};
@@ -149,6 +149,25 @@ pub(crate) async fn demote(call: Call) -> HandlerResult {
     }
     let demote = Box::pin(async move { hub.demote_site().await });
     call.on_cluster(|_| demote).await?.map_err(to_api_error)?;
+    respond::no_content()
+}
+
+/// Lets a primary site that has started serve without hearing from its standby. Roost extension.
+///
+/// If the standby was promoted, the writes that this site then acknowledges never reach it.
+#[cfg_attr(test, utoipa::path(post, path = "/admin/hub/confirm", operation_id = "confirmSite",
+    responses((status = 204), (status = 409))))]
+pub(crate) async fn confirm(call: Call) -> HandlerResult {
+    let hub = call.hub().cluster_hub();
+    let role = hub.site_role();
+    if !role.is_primary() {
+        let text = format!(
+            "this site's role is {}, and only a primary can be confirmed",
+            role.name()
+        );
+        return Err(ApiError::new(ErrorCode::GenericConflict, text));
+    }
+    hub.confirm_role();
     respond::no_content()
 }
 

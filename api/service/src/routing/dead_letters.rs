@@ -80,7 +80,7 @@ fn route_worker_id(
     }
     let routing = hub.routing();
     let found = routing
-        .routed_endpoints()
+        .routed_endpoints(hub.level())
         .find(|(.., candidate)| candidate.name.eq_ignore_ascii_case(endpoint));
     let (start, ..) = found.ok_or_else(|| {
         invalid(format!(

@@ -110,7 +110,10 @@ pub(super) async fn survey_sites(
                 status.lag_milliseconds = replicated_at.map(|at| now.since(at).as_millis() as u64);
                 status.obstacles.extend(level_obstacle(client.level(), report.summary.level));
             }
-            let obstacle = primary_obstacle(client, site, &report).await?;
+            let obstacle = match context.hub.why_site_waits() {
+                Some(reason) => Some(reason),
+                None => primary_obstacle(client, site, &report).await?,
+            };
             // Scripts look for it among the warnings too.
             status.warnings.extend(obstacle.clone());
             status.obstacles.extend(obstacle);

@@ -1,6 +1,6 @@
 //! Waits until a hub's route has caught up, and reads its deliveries and dead letters.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) struct Routed {
     pub(crate) received: Received,
     pub(crate) dead_letters: BTreeSet<EventPosition>,
+    /// The number of events that each partition has counted as lost, or as dead letters that have since expired.
+    pub(crate) written_off: BTreeMap<PartitionId, u64>,
 }
 
 impl Routed {
@@ -65,7 +67,7 @@ impl Routed {
 }
 
 async fn read_caught_up(hub: &HubClient) -> anyhow::Result<Routed> {
-    if hub.routing().routed_endpoints().next().is_none() {
+    if hub.routing().routed_endpoints(hub.level()).next().is_none() {
         save_routing(hub).await?;
     }
     let health = hub.routing_health().await?.pop();
@@ -81,6 +83,16 @@ async fn read_caught_up(hub: &HubClient) -> anyhow::Result<Routed> {
             routed.dead_letters.insert((partition, letter.sequence));
             from = (partition, letter.sequence.next());
         }
+    }
+    for (partition, worker) in hub.partitions().zip(workers) {
+        let listed = routed.dead_letters.iter().filter(|it| it.0 == partition);
+        let expired = worker
+            .record
+            .set_aside_count
+            .saturating_sub(listed.count() as u64);
+        routed
+            .written_off
+            .insert(partition, worker.record.lost_count + expired);
     }
     Ok(routed)
 }

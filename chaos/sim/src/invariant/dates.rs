@@ -30,7 +30,7 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
             continue;
         }
         let too_early = dated.as_millis() + TOLERANCE < date(sent.asked_at).as_millis();
-        // Timestamps never decrease, so one in the future repeats until the clock catches up.
+        // A timestamp that is slightly in the future repeats until the clock catches up.
         let too_late = taken_by < u64::MAX
             && dated.as_millis() > date(taken_by).as_millis() + TOLERANCE
             && !event.repeats_timestamp;

@@ -1,6 +1,7 @@
 //! Each stored event reaches the route's endpoint under its own id, or is a dead letter that the endpoint has refused.
-//! The first deliveries of events that were never refused are in partition order. Events deleted by retention are
-//! exempt.
+//! The first deliveries of events that were never refused are in partition order. An event that retention has deleted
+//! first is counted as lost, unless the route had not begun: accepted = delivered + dead letters + lost + waiting, and
+//! the audit begins once nothing is waiting.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,8 +31,9 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
             }
         }
     }
+    let mut missing = BTreeMap::<_, u64>::new();
     for event in audit.events.values() {
-        let number = event.number;
+        let (number, (partition, _)) = (event.number, event.position);
         let is_refused = refused.contains(&event.number);
         let is_dead = routed.dead_letters.contains(&event.position);
         if is_dead && !is_refused {
@@ -39,9 +41,21 @@ pub(super) fn check(_operations: &[Operation], audit: &Audit) -> Vec<String> {
                 "event {number} is a dead letter, and was never refused"
             ));
         }
-        if !is_dead && event.deleted_at.is_none() && !arrived.contains(&event.position) {
+        if is_dead || arrived.contains(&event.position) {
+            missing.entry(partition).or_default();
+        } else if event.deleted_at.is_none() {
             violations.push(format!(
                 "event {number} was neither delivered nor dead-lettered"
+            ));
+        } else if let Some(count) = missing.get_mut(&partition) {
+            *count += 1;
+        }
+    }
+    for (partition, count) in missing {
+        let counted = routed.written_off.get(&partition).copied().unwrap_or(0);
+        if count > counted {
+            violations.push(format!(
+                "{count} events of partition {partition} have not arrived, and only {counted} were counted"
             ));
         }
     }
@@ -74,5 +88,21 @@ mod tests {
         assert_eq!(violations(&[1, 3], &[2], &[]), 1);
         assert_eq!(violations(&[1, 3], &[], &[2]), 1);
         assert_eq!(violations(&[1, 3, 2], &[], &[]), 1);
+    }
+
+    #[test]
+    fn a_deleted_event_that_has_not_arrived_must_be_counted() {
+        for (counted, violations) in [(0, 1), (1, 0)] {
+            let mut audit = Fixture::new().stored(2);
+            audit
+                .events
+                .values_mut()
+                .for_each(|event| event.deleted_at = Some(0));
+            let mut routed = Routed::default();
+            routed.received.accepted = vec![((PartitionId(0), SequenceNumber(1)), 1)];
+            routed.written_off.insert(PartitionId(0), counted);
+            audit.routed = Some(routed);
+            assert_eq!(check(&[], &audit).len(), violations);
+        }
     }
 }

@@ -153,3 +153,48 @@ fn each_value_raises_or_clears_exactly_once_while_leaders_crash() {
     );
     assert_eq!(acknowledged.acknowledgement.unwrap().by, "operator");
 }
+
+#[test]
+fn a_device_that_sent_while_all_clocks_were_ahead_gets_its_alarm_after_their_correction() {
+    let _in_place = InPlace::enter();
+    let conditions = Conditions {
+        clocks_together: true,
+        ..Conditions::defaults()
+    };
+    let world = unstarted((1..=NODES).collect(), conditions, 1, "corrected-clock");
+    let (mut world, workload) = with_devices(started(world), 1);
+    let slot = workload.attach(&world.nodes[&NodeId(1)], 0);
+    assert!(world.run_until(LIMIT, |_| slot.lock().is_some()).unwrap());
+    let session = Arc::new(slot.lock().take().unwrap());
+    let hub = world.nodes[&NodeId(1)].services().unwrap().system.hub();
+    let set_clocks = |world: &mut World, minutes: i64| {
+        world
+            .nodes
+            .values()
+            .for_each(|node| node.clock().set_ahead(minutes * 60_000));
+        advance_time(world, 5_000);
+    };
+    set_clocks(&mut world, 30);
+    command(&mut world, 1, |_| send(Arc::clone(&session), 1));
+    let client = hub.clone();
+    command(&mut world, 1, |_| async move {
+        let spec = AlarmRuleSpec {
+            options: Default::default(),
+            trigger: AlarmTrigger::Silence(AlarmRule::MIN_SILENT_FOR),
+            target_condition: String::new(),
+            severity: Severity::default(),
+        };
+        let saved = client.save_alarm_rule("r", &spec, false, Precondition::None);
+        Box::pin(saved).await.unwrap();
+    });
+    set_clocks(&mut world, 0);
+    let mut expected = Vec::new();
+    for operation in ["alarmRaised", "alarmCleared", "alarmRaised"] {
+        if operation == "alarmCleared" {
+            command(&mut world, 1, |_| send(Arc::clone(&session), 1));
+        }
+        expected.push(operation);
+        let found = command(&mut world, 1, |_| operations(hub.clone(), expected.len()));
+        assert_eq!(found, expected);
+    }
+}

@@ -11,7 +11,7 @@ const SAVE_AGAIN_PERCENT: u64 = 10;
 pub(super) async fn run(mut client: Client, endpoint: SimEndpoint) {
     let hub = client.services.system.hub();
     while !client.is_stopping() {
-        if hub.routing().routed_endpoints().next().is_none()
+        if hub.routing().routed_endpoints(hub.level()).next().is_none()
             || client.random.chance(SAVE_AGAIN_PERCENT)
         {
             // Saving may fail during a fault. The final audit saves the routing if no client could.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use reqwest::{Method, StatusCode};
 use roost_chaos::harness::until;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::recovery::hub::{Hub, WAIT_TIMEOUT};
 
@@ -177,7 +177,27 @@ async fn a_single_node_starts_with_a_damaged_block_and_gives_it_up_on_request() 
     assert_eq!((kept.len(), lost.len()), (14, 1));
     assert!(printed.contains(&format!("events {0} to {0}, enqueued from", lost[0])));
     operator.run(&["backup", &hub.file("backup")]).await?;
-    Ok(())
+
+    println!("a route that passes the event counts it as lost");
+    let endpoint = json!({"name": "e", "url": "http://localhost:9", "startAt": "earliest"});
+    let route = json!({"name": "r", "condition": "false", "endpointNames": ["e"]});
+    let routing = json!({"endpoints": {"http": [endpoint]}, "routes": [route]});
+    owner
+        .call::<Value>(Method::PUT, "/admin/routing", Some(&routing))
+        .await?;
+    until("the count", WAIT_TIMEOUT, async || {
+        let health: Value = owner
+            .call(Method::GET, "/admin/routing/health", None)
+            .await?;
+        let (health, partition) = (&health["value"][0], &health["value"][0]["partitions"][0]);
+        ensure!(
+            partition["backlog"] == 0 && partition["lostCount"] == 1,
+            "{health}"
+        );
+        ensure!(health["healthStatus"] == "degraded", "{health}");
+        Ok(())
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

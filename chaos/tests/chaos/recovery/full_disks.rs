@@ -162,6 +162,63 @@ async fn a_full_hub_deletes_events_early_only_if_it_is_set_to() -> anyhow::Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_that_only_a_route_holds_give_way_before_new_ones_are_refused() -> anyhow::Result<()>
+{
+    let mut hub = Hub::small("full-held", 1).await?;
+    let owner = hub.fleet.service(1)?;
+    let endpoint =
+        json!({"name": "e", "url": "http://localhost:9", "isPaused": true, "startAt": "earliest"});
+    let routing = json!({"endpoints": {"http": [endpoint]}, "routes": [{"name": "r", "endpointNames": ["e"]}]});
+    owner
+        .call::<Value>(Method::PUT, "/admin/routing", Some(&routing))
+        .await?;
+    hub.fleet
+        .operator(1)
+        .run(&["hub", "set", "retention.age=20m"])
+        .await?;
+    exceed_smallest_size(&hub).await?;
+    let old_events = owner.end_of(0).await?;
+
+    println!("half an hour later, the disk is nearly full");
+    hub.stop(1).await?;
+    let clocks = Clocks::create(hub.fleet.folder(), 1)?;
+    clocks.set(1, 1800)?;
+    let disk = rustix::fs::statvfs(hub.fleet.folder())?;
+    let reserve = format!(
+        "ROOST_NODE__DISK_RESERVE_BYTES={}",
+        disk.f_bavail * disk.f_frsize / 5 * 4
+    );
+    let mut launcher = vec![
+        "env".to_owned(),
+        reserve,
+        "ROOST_CLUSTER__CLOCK_SETTLE=1s".to_owned(),
+    ];
+    launcher.extend(clocks.launcher(1));
+    hub.fleet.set_launcher(1, launcher);
+    hub.fleet.start_all(1..=1).await?;
+    exceed_smallest_size(&hub).await?;
+    hub.until_logged(1, "deleting the oldest events early")
+        .await?;
+
+    println!("the loss is counted, and the young events stay");
+    until_trimmed(&hub, old_events - 1).await?;
+    until("the count", WAIT_TIMEOUT, async || {
+        let health: Value = owner
+            .call(Method::GET, "/admin/routing/health", None)
+            .await?;
+        ensure!(
+            health["value"][0]["partitions"][0]["lostCount"] == old_events,
+            "{health}"
+        );
+        Ok(())
+    })
+    .await?;
+    hub.post_event(1, b"accepted").await?;
+    assert_eq!(oldest_event(&hub).await?.sequence_number, old_events);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_full_disk_and_a_stopped_node_delete_no_events() -> anyhow::Result<()> {
     let mut hub = Hub::small("full-and-stopped", 3).await?;
     let has_deleted =
@@ -209,9 +266,13 @@ async fn a_change_of_retention_warns_of_the_size_limit_and_needs_no_trusted_cloc
     let shell = Shell::new(&hub.fleet, 1)?;
     exceed_smallest_size(&hub).await?;
 
-    println!("the command and the status warn while the size would cut before the age");
+    println!("the command and the status warn while a size that was set would cut before the age");
     let warning = "although retention.age is";
-    let output = shell.run("hub set retention.age=7d").await?;
+    let output = shell
+        .run("hub set retention.age=7d retention.partition_size=0")
+        .await?;
+    assert!(!output.contains(warning), "{output}");
+    let output = shell.run("hub set retention.partition_size=4GiB").await?;
     assert!(output.contains(warning), "{output}");
     for (line, warns) in [
         ("cluster status", true),

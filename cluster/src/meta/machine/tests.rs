@@ -27,6 +27,7 @@ fn settings() -> HubSettings {
         retention: Retention {
             age: Duration::from_secs(86_400),
             partition_size: ByteSize::gibibytes(1),
+            ..Retention::default()
         },
         events: EventSources::NONE
             .with(MessageSource::TwinChange)

@@ -53,10 +53,10 @@ impl From<SettingsV1> for HubSettings {
                 name: v1.hub,
                 aliases: v1.aliases,
                 events: v1.events,
-                retention: Retention {
-                    age: Duration::from_millis(v1.retention_ms),
-                    partition_size: ByteSize::new(v1.retention_bytes),
-                },
+                retention: Retention::from_stored(
+                    Duration::from_millis(v1.retention_ms),
+                    ByteSize::new(v1.retention_bytes),
+                ),
                 limits: Limits::default(),
             },
             etag: ETag::default(),

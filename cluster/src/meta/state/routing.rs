@@ -54,7 +54,11 @@ mod tests {
             r#"{{"endpoints":{{"http":[{{"name":"e","url":"http://a","token":"{token}"}}]}}}}"#
         );
         let document: Routing = serde_json::from_str(&text).unwrap();
-        Arc::new(stored.revise(document, Timestamp(1)).unwrap())
+        Arc::new(
+            stored
+                .revise(document, Timestamp(1), Level::NEWEST)
+                .unwrap(),
+        )
     }
 
     #[test]

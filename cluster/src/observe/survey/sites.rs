@@ -11,6 +11,7 @@ use roost_partition::SiteMode;
 use super::list;
 use crate::meta::MetaState;
 use crate::observe::finding::Finding;
+use crate::shared::Cluster;
 use crate::site::MAX_STANDBY_LAG;
 use crate::site::modes::Modes;
 use crate::slot::status::SlotStatus;
@@ -29,6 +30,17 @@ pub(super) fn of_roles(
         of_role(meta, hub, &modes, lag)
     })
     .collect()
+}
+
+/// Returns a problem for each hub that this node does not serve until it knows that its site is still the primary.
+pub(super) fn of_waiting_primaries(cluster: &Cluster) -> Vec<Finding> {
+    let meta = cluster.meta_state();
+    let hubs = meta
+        .hubs_with_site_record()
+        .filter_map(|id| cluster.hub(id));
+    hubs.filter_map(|hub| hub.why_site_waits())
+        .map(error)
+        .collect()
 }
 
 fn of_role(meta: &MetaState, hub: HubId, modes: &Modes, lag: Option<Duration>) -> Option<Finding> {

@@ -210,6 +210,13 @@ impl Entry {
         }
     }
 
+    /// Adds a first operation, for whose outcome nobody waits.
+    pub(super) fn prepend(&mut self, operation: Operation) {
+        self.operations.insert(0, operation);
+        self.waiting
+            .insert(0, Waiter::Operation(oneshot::channel().0));
+    }
+
     fn push(&mut self, work: Proposed) {
         self.size += work.bytes();
         self.writes += work.writes();

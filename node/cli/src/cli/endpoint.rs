@@ -81,7 +81,7 @@ enum EndpointCommand {
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// Stop sending; messages wait for as long as retention keeps them
+    /// Stop sending; messages wait until you resume it
     Pause(EndpointSelection),
     /// Resume sending where it was paused
     Resume(EndpointSelection),

@@ -26,7 +26,7 @@ Examples:
   roost hub show
   roost hub set limits.max_twin_depth=12
   roost hub set limits.max_twin_depth=default
-  roost hub set retention.age=7d retention.partition_size=\"20 GiB\"
+  roost hub set retention.age=7d retention.max_age=30d
   roost hub set throttle.telemetry_per_second=1000 throttle.device_telemetry_per_second=10
   roost hub set events=twinChangeEvents,deviceConnectionStateEvents
   roost hub set aliases=10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4     clients may use these names, too

@@ -108,8 +108,7 @@ struct RouteFields {
     /// The condition that messages must match; all messages by default
     #[arg(long, allow_hyphen_values = true)]
     condition: Option<String>,
-    /// Whether the route is enabled; true by default. An endpoint without an enabled route drops its backlog; to keep
-    /// the backlog, use `roost endpoint pause` instead
+    /// Whether the route is enabled; true by default. Messages that have already arrived are still delivered
     #[arg(long, value_name = "true|false")]
     enabled: Option<bool>,
 }
@@ -145,11 +144,6 @@ impl RouteArgs {
                     members.apply(&mut config.routes[position])
                 });
                 warn(&updated.await?);
-                if members.enabled == Some(false) {
-                    eprintln!(
-                        "note: messages that waited only for this route are not sent; `roost endpoint pause` keeps a backlog"
-                    );
-                }
                 ("updated", route.name)
             }
             RouteCommand::Delete { route, confirm } => {

@@ -1,5 +1,6 @@
 //! `roost standby …`
 
+mod confirm;
 mod create;
 mod demote;
 mod peer;
@@ -21,6 +22,7 @@ Examples, with the cluster key of the standby's cluster:
 At the primary:
   roost standby remove hub.example.com             stop keeping the log for the standby
   roost standby demote --via 10.0.0.1              stop serving, as the hub's owner
+  roost standby confirm --via 10.0.0.1             serve after a start without the standby
 
 A standby is a copy of a hub in a second cluster. It replays the primary's log and serves no client
 until it is promoted. Both sites have the same name, so after a failover you point that name at the
@@ -42,6 +44,7 @@ enum StandbyCommand {
     Set(set::SetArgs),
     Remove(remove::RemoveArgs),
     Demote(demote::DemoteArgs),
+    Confirm(confirm::ConfirmArgs),
 }
 
 impl StandbyArgs {
@@ -53,6 +56,7 @@ impl StandbyArgs {
             StandbyCommand::Set(args) => args.execute().await,
             StandbyCommand::Remove(args) => args.execute().await,
             StandbyCommand::Demote(args) => args.execute().await,
+            StandbyCommand::Confirm(args) => args.execute().await,
         }
     }
 }

@@ -120,6 +120,13 @@ impl ServiceClient {
         self.delete(&standby_path(hub)).await.map(drop)
     }
 
+    /// Lets this site serve the client's own hub without an answer from its standby.
+    pub(crate) async fn confirm_site(&self) -> Result<(), ServiceError> {
+        self.send_bytes(Method::POST, &["admin", "hub", "confirm"], Vec::new())
+            .await
+            .map(drop)
+    }
+
     /// Stops this site from serving the client's own hub.
     pub(crate) async fn demote_site(&self) -> Result<(), ServiceError> {
         self.send_bytes(Method::POST, &["admin", "hub", "demote"], Vec::new())

@@ -1,6 +1,7 @@
 //! Estimates the size of the next base, because a store limits the number of parts in an upload.
 
 use roost_cluster::HubRecord;
+use roost_model::Level;
 use roost_model::document::{DocumentKey, FileStoreSettings};
 
 use super::writer::TimelineWriter;
@@ -39,9 +40,8 @@ fn limit_bytes(hub: &HubRecord) -> u64 {
         .settings
         .configuration
         .retention
-        .partition_size;
+        .size_limit(Level::NEWEST);
     partition
-        .bytes()
         .saturating_mul(hub.definition.partitions.into())
         .saturating_add(files.max_total_size.bytes())
 }

@@ -7,7 +7,6 @@
 //! The hub's record appears twice. The second one takes precedence, so a key that was replaced during the backup stays
 //! replaced.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use anyhow::{Context, bail, ensure};
@@ -18,7 +17,7 @@ use roost_model::duration::to_rough_text;
 use roost_model::file::{FileContent, FilePiece};
 use roost_model::lineage::Relation;
 use roost_model::{CodecError, PartitionId, Timestamp};
-use roost_partition::{BackupCounts, BackupRow, PartitionBackup, page};
+use roost_partition::{BackupCounts, BackupRow, PartitionBackup};
 
 use super::frames::{Frame, Kind};
 
@@ -45,10 +44,6 @@ pub struct Backup {
     /// The state of the site at the start.
     origin: BackupOrigin,
     pub partitions: Vec<PartitionBackup>,
-    /// The time of the first event in each partition's pages.
-    first_events: BTreeMap<PartitionId, Timestamp>,
-    /// The time at which each partition's oldest identity was created.
-    first_identities: BTreeMap<PartitionId, Timestamp>,
     /// The time at which the oldest file was modified.
     pub(super) oldest_file: Option<Timestamp>,
 }
@@ -85,14 +80,9 @@ impl Contents {
         };
         let rows = rows.with_context(|| format!("partition {id}"))?;
         if let Some(backup) = &mut self.backup {
-            if frame.kind != Kind::Events {
-                rows.iter().for_each(|row| backup.record_age(id, row));
-            } else if let Some(first) = page::rows(&frame.payload).next() {
-                backup
-                    .first_events
-                    .entry(id)
-                    .or_insert(first.header.enqueued_at);
-            }
+            let files = rows.iter().filter_map(|row| row.file().ok().flatten());
+            let times = files.map(|file| file.modified_at);
+            backup.oldest_file = times.chain(backup.oldest_file).min();
         }
         Ok(Some(Found::Rows(id, rows)))
     }
@@ -170,8 +160,6 @@ impl Contents {
                 .map(PartitionBackup::new)
                 .collect(),
             hub: hub.clone(),
-            first_events: BTreeMap::new(),
-            first_identities: BTreeMap::new(),
             oldest_file: None,
         });
         Ok(Some(Found::Hub(Box::new(hub))))
@@ -181,29 +169,12 @@ impl Contents {
 // === impl Backup ===
 
 impl Backup {
-    fn record_age(&mut self, partition: PartitionId, row: &BackupRow) {
-        if let Ok(Some(identity)) = row.identity() {
-            let first = self
-                .first_identities
-                .entry(partition)
-                .or_insert(identity.created_at);
-            *first = identity.created_at.min(*first);
-        } else if let Ok(Some(file)) = row.file() {
-            self.oldest_file = self.oldest_file.into_iter().chain([file.modified_at]).min();
-        }
-    }
-
-    /// Returns the time of the oldest event. For a partition whose events are too few to fill a page, that is taken to
-    /// be the creation of its oldest identity.
+    /// Returns the time of the oldest event.
     pub(super) fn oldest_event(&self) -> Option<Timestamp> {
-        let times = (0..).map(PartitionId).zip(&self.partitions);
-        let times = times.filter(|(_, partition)| partition.event_bytes() > 0);
-        let times = times.filter_map(|(id, _)| {
-            self.first_events
-                .get(&id)
-                .or(self.first_identities.get(&id))
-        });
-        times.min().copied()
+        self.partitions
+            .iter()
+            .filter_map(PartitionBackup::oldest_event)
+            .min()
     }
 
     /// Returns a warning if the backup was taken at a site that may have lacked the hub's recent writes.

@@ -9,11 +9,12 @@ use serde_json::Value as Json;
 use super::details::MAX_TEXT_BYTES;
 use super::dry_run::DryRun;
 use super::fault::{self, Fault, FaultKind};
-use super::item::{self, Item};
+use super::item::Item;
 use super::reading::{MessageReader, Reading};
 use super::record::{AlarmValues, ValueCause};
 use crate::document::{InvalidDocument, RuleOptions, ValueRule, find_measurement};
 use crate::excerpt::shorten;
+use crate::level::Level;
 use crate::routing::{AlarmCondition, AlarmOperand, Input};
 use crate::telemetry::{MAX_SENSOR_LEAD, Measurement, plausible_time};
 use crate::time::Timestamp;
@@ -32,6 +33,7 @@ pub struct ValueConditions {
     time: Option<AlarmOperand>,
     has_times: bool,
     tests_every_item: bool,
+    has_sources: bool,
     /// The measurement as the conditions write it, and its definition. Each of its readings is an item.
     measurement: Option<(Arc<str>, Measurement)>,
     raise_when: String,
@@ -49,6 +51,8 @@ pub struct Verdict {
     pub false_branches: u64,
     /// Whether `clearWhen` is true and `raiseWhen` is not.
     pub clears: bool,
+    /// The result of [`ValueConditions::source`], which is set only where it matters.
+    pub source: Option<u32>,
     /// The sensor's own time.
     pub time: Option<Timestamp>,
     pub fault: Option<Fault>,
@@ -62,7 +66,7 @@ impl Verdict {
 }
 
 impl ValueConditions {
-    /// Compiles a rule of a hub that has these measurements.
+    /// Compiles a rule of a hub that has these measurements, in a cluster of this level.
     ///
     /// # Errors
     /// Fails if a condition is invalid, or its measurement unknown.
@@ -70,6 +74,7 @@ impl ValueConditions {
         rule: &ValueRule,
         options: &RuleOptions,
         measurements: &BTreeMap<String, Measurement>,
+        level: Level,
     ) -> Result<Self, InvalidDocument> {
         let presence = options.presence_trigger()?;
         let (raise, clear) = presence.as_ref().unwrap_or(&rule.trigger).compile()?;
@@ -93,6 +98,8 @@ impl ValueConditions {
         // A silence counts from the arrival of a reading, whatever its own time.
         let has_times = time.is_some()
             || presence.is_none() && measurement.as_ref().is_some_and(|(_, it)| it.has_times());
+        let selects_items = options.selects_items(Some(&rule.trigger));
+        let has_sources = per.is_none() && measurement.is_none() && presence.is_none();
         Ok(Self {
             raise,
             clear,
@@ -100,7 +107,8 @@ impl ValueConditions {
             per,
             time,
             has_times,
-            tests_every_item: options.tests_every_item,
+            tests_every_item: options.tests_every_item || level >= Level::V0_8 && selects_items,
+            has_sources: level >= Level::V0_8 && has_sources,
             measurement,
             raise_when: shorten(&rule.trigger.raise_when, MAX_TEXT_BYTES).to_owned(),
             revision: rule.revision,
@@ -137,6 +145,14 @@ impl ValueConditions {
     /// Returns whether a device can have several alarms of the rule.
     pub fn has_sensors(&self) -> bool {
         self.per.is_some() || self.measurement.is_some()
+    }
+
+    /// Returns a digest of the topic, module and component that a verdict is about, or `None` if it holds for all: the
+    /// rule has sensors, or its `clearWhen` has reset the alarm.
+    pub fn source(&self, item: &Item<'_>, verdict: &Verdict) -> Option<u32> {
+        let names_source = self.clear.as_ref().is_some_and(|it| it.selects_series());
+        let resets = verdict.clears && (!self.is_hysteresis || names_source);
+        (self.has_sources && !resets).then(|| item.reading.source())
     }
 
     pub fn reads_measurement(&self) -> bool {
@@ -324,25 +340,6 @@ impl ValueConditions {
                 .and_then(|it| it.sender.module.clone()),
             values,
         }
-    }
-
-    /// Describes the series of a message, unless the rule tells series apart.
-    pub fn unselected_series(&self, reading: &Reading<'_>) -> Option<String> {
-        (!self.has_sensors() && !self.raise.selects_series() && !self.raise.reads_notices)
-            .then(|| reading.series())
-    }
-
-    /// Finds a selector that matches several items, of which the rule reads only the last. `[*]` has its own warning.
-    pub fn skipped_items(&self, reading: &Reading<'_>) -> Option<Fault> {
-        let is_skipped =
-            |name: &str| !name.contains("[*]") && item::matches(reading, name).len() > 1;
-        let mut inputs = self.tested_inputs().filter(|_| !self.tests_every_item);
-        let name = &inputs
-            .find(|input| input.field().is_some_and(is_skipped))?
-            .name;
-        Some(FaultKind::SeveralItems.with_text(format!(
-            "a message has several items for {name:.128}, and the rule reads only the last item: set everyItem"
-        )))
     }
 
     /// Adds a message to the counts of a dry run.

@@ -1,7 +1,10 @@
 //! An alarm's name, and what messages and people have added to it.
 
+use std::collections::BTreeMap;
+
 use bincode::{Decode, Encode};
 
+use crate::codec::Extension;
 use crate::excerpt::shorten;
 use crate::id::DeviceId;
 use crate::kv::{Key, Keyspace};
@@ -22,6 +25,7 @@ pub struct AlarmId {
 /// The fields of an [`AlarmRecord`](super::AlarmRecord) that its third layout adds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct AlarmDetails {
+    pub extension: Extension<AlarmField>,
     pub sensor: String,
     /// The sensor's own time of the reading that made the condition true.
     pub sensor_time: Option<Timestamp>,
@@ -32,6 +36,17 @@ pub struct AlarmDetails {
     /// The policy or user that has cleared the alarm.
     pub cleared_by: Option<String>,
 }
+
+/// The fields that [`AlarmDetails`] has gained. Variants are encoded by position: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum AlarmField {
+    Sources(AlarmSources),
+}
+
+/// The digests of the topics, modules and components that keep an alarm open, each with its alternatives of `raiseWhen`
+/// that are still true. An alarm that was raised before release 0.8 has none, so any source can end it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct AlarmSources(pub BTreeMap<u32, u64>);
 
 /// What the messages since the start of an alarm have said.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
@@ -67,6 +82,23 @@ impl AlarmId {
             key.bytes.extend(self.sensor.bytes());
         }
         key
+    }
+}
+
+impl AlarmDetails {
+    pub fn sources(&self) -> AlarmSources {
+        let stored = self.extension.0.first();
+        stored.map_or_else(AlarmSources::default, |AlarmField::Sources(all)| {
+            all.clone()
+        })
+    }
+}
+
+impl AlarmSources {
+    /// Returns the stored form, which takes no bytes if there are no sources.
+    pub fn to_extension(&self) -> Extension<AlarmField> {
+        let field = (!self.0.is_empty()).then(|| AlarmField::Sources(self.clone()));
+        Extension(Vec::from_iter(field))
     }
 }
 

@@ -33,9 +33,9 @@ pub enum FaultKind {
     BadSensor,
     TooManySensors,
     BadTime,
-    /// Only dry runs look for this.
+    /// Only the dry runs of release 0.7 report this.
     SeveralSeries,
-    /// Only dry runs look for this.
+    /// Only the dry runs of release 0.7 report this.
     SeveralItems,
     /// The body is binary, or begins like JSON but is invalid or too large.
     Unreadable,

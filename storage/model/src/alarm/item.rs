@@ -85,7 +85,7 @@ impl<'a> Item<'a> {
     }
 }
 
-pub(super) fn matches<'a>(reading: &'a Reading<'_>, field: &str) -> Matches<'a> {
+fn matches<'a>(reading: &'a Reading<'_>, field: &str) -> Matches<'a> {
     let mut found = Vec::new();
     if let Some(fields) = reading.fields() {
         fields.select_items(&reading.own_name(field), &mut |indexes, value| {

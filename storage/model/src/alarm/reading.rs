@@ -202,6 +202,15 @@ impl Reading<'_> {
         }
     }
 
+    /// Returns a digest of the topic, module and component that the message is from. Alarms store it.
+    pub(super) fn source(&self) -> u32 {
+        let topic = self.message().and_then(Message::topic).map(Cow::Borrowed);
+        let [module, component] =
+            ["connectionModuleId", "dt-subject"].map(|name| self.system_property(name));
+        let parts = [topic, module, component].map(Option::unwrap_or_default);
+        crc32c::crc32c(parts.join("\0").as_bytes())
+    }
+
     pub(super) fn message(&self) -> Option<&Message> {
         // Conditions cannot read a message's position.
         let (partition, sequence) = (PartitionId(0), SequenceNumber::FIRST);

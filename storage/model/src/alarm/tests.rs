@@ -34,7 +34,13 @@ fn rule(raise_when: &str, clear_when: &str) -> AlarmRule {
 
 fn conditions(raise_when: &str, clear_when: &str) -> ValueConditions {
     let rule = rule(raise_when, clear_when);
-    ValueConditions::new(&rule.value.unwrap(), &rule.options, &Default::default()).unwrap()
+    ValueConditions::new(
+        &rule.value.unwrap(),
+        &rule.options,
+        &Default::default(),
+        crate::Level::NEWEST,
+    )
+    .unwrap()
 }
 
 fn record_of(event: &Event) -> Record {
@@ -303,7 +309,6 @@ fn a_bad_rule_on_values_is_refused_with_its_cause() {
 fn a_condition_that_cannot_match_gets_a_warning() {
     for (raise_when, clear_when, warning) in [
         ("$body.t > 8 AND $body.t < -5", "", "raiseWhen is never"),
-        ("field('all[*].t') > 8", "", "only the last item"),
         ("1 > 2", "", "constant"),
         ("$body.t > 8", "$body.t > 8", "the same as"),
         ("$body.t > 8", "$body.t < 9", "overlaps"),

@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use serde_json::json;
 
 use super::*;
@@ -18,7 +20,7 @@ fn json_matches_the_configuration_file_format() {
     assert_eq!(serialized["events"], json!([]));
     assert_eq!(
         serialized["retention"],
-        json!({ "age": "1day", "partition_size": "4 GiB" })
+        json!({ "age": "1day", "max_age": "0s", "partition_size": "0 B" })
     );
     assert_eq!(serialized["limits"]["max_twin_depth"], 10);
 }

@@ -123,9 +123,7 @@ impl AlarmRule {
 
     /// Describes what is probably a mistake in the conditions of a rule on values.
     pub fn warnings(&self) -> Vec<String> {
-        self.trigger().map_or_else(Vec::new, |trigger| {
-            trigger.warnings(self.options.tests_every_item)
-        })
+        self.trigger().map_or_else(Vec::new, ValueTrigger::warnings)
     }
 
     fn check(

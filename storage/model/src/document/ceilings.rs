@@ -16,6 +16,7 @@ use crate::configuration::{HubConfiguration, InvalidConfiguration};
 use crate::duration;
 use crate::excerpt::shorten;
 use crate::id::HubName;
+use crate::level::Level;
 
 const RETENTION_AGE: &str = "retention.age";
 const PARTITION_SIZE: &str = "retention.partition_size";
@@ -192,7 +193,10 @@ impl Ceilings {
         let before = values(before);
         let after = values(after);
         let (setting, limit) = self.0.iter().find(|(setting, limit)| {
-            after.get(*setting) > Some(*limit) && after.get(*setting) > before.get(*setting)
+            let (before, after) = (before.get(*setting), after.get(*setting));
+            // A size without a limit is bounded by its ceiling, so choosing one above that raises it.
+            let was_unlimited = before == Some(&u64::MAX) && after != before;
+            after > Some(*limit) && (after > before || was_unlimited)
         })?;
         let ceiling = match format_value(setting, *limit) {
             Value::String(text) => text,
@@ -234,7 +238,10 @@ fn values(configuration: &HubConfiguration) -> BTreeMap<String, u64> {
     let retention = &configuration.retention;
     let retention = [
         (RETENTION_AGE.to_owned(), retention.age.as_secs()),
-        (PARTITION_SIZE.to_owned(), retention.partition_size.bytes()),
+        (
+            PARTITION_SIZE.to_owned(),
+            retention.size_limit(Level::NEWEST),
+        ),
     ];
     limits.chain(retention).collect()
 }

@@ -9,6 +9,7 @@ mod select;
 mod spelling;
 mod text;
 
+pub use self::hyphens::Ambiguity;
 pub use self::text::QueryText;
 
 use self::hyphens::Difference;

@@ -20,9 +20,10 @@ use std::ops::Range;
 use serde::Serialize;
 use serde_json::Value as Json;
 
+use super::twin_use::TwinUse;
 use crate::limits::{MAX_CONDITION_BYTES, MAX_CONDITION_WORK_BYTES};
 pub(crate) use alarm::{AlarmCondition, AlarmOperand};
-use expression::Expression;
+use expression::{Expression, Step};
 pub(crate) use inputs::Input;
 use value::{Type, Value};
 
@@ -130,6 +131,18 @@ impl Condition {
             Value::Bool(false) | Value::Null => Truth::False,
             _ => Truth::Undefined,
         }
+    }
+
+    pub(super) fn twin_use(&self) -> TwinUse {
+        let uses = Input::all_of(&self.expression).into_iter();
+        let uses = uses.map(|input| match &input.expression {
+            Expression::Twin(path) => match path.first() {
+                Some(Step::Field(name)) if name.eq_ignore_ascii_case("tags") => TwinUse::Tags,
+                _ => TwinUse::Everything,
+            },
+            _ => TwinUse::Nothing,
+        });
+        uses.max().unwrap_or_default()
     }
 
     /// Returns the value in a twin, if the whole condition is a path that begins with `$twin`.

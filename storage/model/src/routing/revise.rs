@@ -6,11 +6,13 @@ use super::document::{InvalidRouting, Routing};
 use super::endpoint::{Endpoint, EndpointType, InvalidEndpoint};
 use super::intent;
 use super::route::{FALLBACK_NAME, RouteInput, RouteSource};
+use super::routes::Routes;
 use super::state::EndpointStates;
 use super::worker::{RouteWorkerId, RouteWorkerStart};
 use crate::codec;
 use crate::etag::ETag;
 use crate::event::EventSources;
+use crate::level::Level;
 use crate::limits::MAX_ROUTING_BYTES;
 use crate::time::Timestamp;
 
@@ -27,11 +29,17 @@ pub struct HubRouting {
 impl HubRouting {
     /// Returns the next version, containing `document`. Masked secrets are filled in from this version.
     ///
-    /// An endpoint gets new route workers with its first enabled route, and when `startAt` changes.
+    /// An endpoint gets new route workers with its first enabled route, and when `startAt` changes. Until the upgrade
+    /// to 0.8 is finished, it loses them with its last enabled route.
     ///
     /// # Errors
     /// Returns the first validation error.
-    pub fn revise(&self, mut document: Routing, now: Timestamp) -> Result<Self, InvalidRouting> {
+    pub fn revise(
+        &self,
+        mut document: Routing,
+        now: Timestamp,
+        level: Level,
+    ) -> Result<Self, InvalidRouting> {
         if let Some(fallback) = &mut document.fallback_route {
             FALLBACK_NAME.clone_into(&mut fallback.name);
         }
@@ -56,8 +64,8 @@ impl HubRouting {
             {
                 state.start = None;
             }
-            if document.is_routed(name) && (state.start.is_none() || !self.document.is_routed(name))
-            {
+            let has_workers = state.start.is_some() && self.keeps_workers(name, level);
+            if document.is_routed(name) && !has_workers {
                 let from = match state.start {
                     Some(_) => now,
                     None => endpoint.start_time().ok().flatten().unwrap_or(now),
@@ -88,15 +96,28 @@ impl HubRouting {
         }
     }
 
-    /// Returns the endpoints to which an enabled route leads.
+    /// Returns the endpoints that have route workers. Those of an endpoint without an enabled route still deliver the
+    /// messages that arrived before.
     pub fn routed_endpoints(
         &self,
+        level: Level,
     ) -> impl Iterator<Item = (RouteWorkerStart, EndpointType, &Endpoint)> {
         let all = self.document.endpoints.all();
-        all.filter(|(_, endpoint)| self.document.is_routed(&endpoint.name))
+        all.filter(move |(_, endpoint)| self.keeps_workers(&endpoint.name, level))
             .filter_map(|(kind, endpoint)| {
                 Some((self.states.get(&endpoint.name).start?, kind, endpoint))
             })
+    }
+
+    fn keeps_workers(&self, endpoint: &str, level: Level) -> bool {
+        level >= Level::V0_8 || self.document.is_routed(endpoint)
+    }
+
+    /// Returns what the partitions store of this version.
+    pub fn routes(&self) -> Routes {
+        let workers = self.routed_endpoints(Level::V0_8);
+        let names = workers.map(|(start, _, endpoint)| (start.id, endpoint.name.clone()));
+        Routes::new(&self.document, names.collect())
     }
 
     /// Returns `configured` plus the hub event sources that enabled routes need.

@@ -5,6 +5,7 @@ use bytes::BytesMut;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::Level;
 use crate::limits::{
     MAX_ENDPOINTS, MAX_ENRICHMENTS, MAX_FAILURE_REASON_CHARS, MAX_ROUTES, MAX_ROUTING_BYTES,
     MAX_ROUTING_NAME_CHARS, MAX_SET_ASIDE,
@@ -26,7 +27,7 @@ const NOW: Timestamp = Timestamp::from_secs(1_777_629_601);
 fn revise(stored: &HubRouting, document: Value) -> Result<HubRouting, String> {
     let document = serde_json::from_value(document).map_err(|error| error.to_string())?;
     stored
-        .revise(document, NOW)
+        .revise(document, NOW, Level::NEWEST)
         .map_err(|error| error.to_string())
 }
 

@@ -41,7 +41,7 @@ pub struct RouteWorkerRecord {
     /// The most recent dead letters, oldest first.
     pub set_aside: VecDeque<SetAside>,
     pub set_aside_count: u64,
-    /// The number of events that retention deleted before the worker read them.
+    /// The number of events that were deleted, or given up as damaged, before the worker read them.
     pub lost_count: u64,
     pub last_lost_at: Timestamp,
 }
@@ -140,6 +140,13 @@ impl RouteWorkerRecord {
         self.set_aside_count += 1;
     }
 
+    pub fn note_lost(&mut self, count: u64, now: Timestamp) {
+        if count > 0 {
+            self.last_lost_at = now;
+        }
+        self.lost_count += count;
+    }
+
     /// Advances to `begin` if retention has deleted unread events, counting them as lost.
     pub fn skip_to(&mut self, begin: SequenceNumber, now: Timestamp) {
         let lost = begin.get().saturating_sub(self.next.get());
@@ -150,10 +157,7 @@ impl RouteWorkerRecord {
     pub fn skip_events(&mut self, begin: SequenceNumber, lost: u64, now: Timestamp) {
         if self.next < begin {
             self.next = begin;
-            if lost > 0 {
-                self.last_lost_at = now;
-            }
-            self.lost_count += lost;
+            self.note_lost(lost, now);
             // The file for the range in `seal` may already exist in full; a partial one must not overwrite it.
             self.seal = None;
         }

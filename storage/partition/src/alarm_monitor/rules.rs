@@ -134,8 +134,8 @@ impl CompiledRules {
         {
             state.matched |= 1 << index;
             let grace = compiled.rule.silent_for.min(MAX_GRACE);
-            let due = compiled
-                .deadline(row, last)
+            let due = self
+                .deadline(compiled, row, last, now)
                 .max(self.available_since.saturating_add(grace));
             if open.iter().any(|alarm| alarm.rule == compiled.name) {
                 state.open |= 1 << index;
@@ -172,6 +172,25 @@ impl CompiledRules {
         (state, changes)
     }
 
+    fn deadline(
+        &self,
+        compiled: &CompiledRule,
+        row: &TwinRow<'_>,
+        last_message_at: Timestamp,
+        now: Timestamp,
+    ) -> Timestamp {
+        let mut silent_since = if last_message_at.is_never() {
+            row.created_at().max(compiled.rule.created_at)
+        } else {
+            last_message_at
+        };
+        // The monitor was started again when the clock was set back.
+        if silent_since.is_ahead_of(now) {
+            silent_since = self.available_since;
+        }
+        silent_since.saturating_add(compiled.rule.silent_for)
+    }
+
     fn clear_reason(
         &self,
         alarm: &AlarmRecord,
@@ -206,10 +225,11 @@ impl CompiledRules {
         else {
             return None;
         };
-        if row.last_message_at().max(event_at) > last_message_at {
+        let mut times = [row.last_message_at(), event_at].into_iter();
+        if times.any(|time| time.follows(last_message_at, now)) {
             Some(ClearReason::MessageReceived)
         } else if compiled.rule.silent_for > silent_for
-            && now < compiled.deadline(row, last_message_at)
+            && now < self.deadline(compiled, row, last_message_at, now)
         {
             Some(ClearReason::RuleChanged)
         } else {
@@ -223,14 +243,5 @@ impl CompiledRule {
         self.condition
             .as_ref()
             .is_none_or(|condition| row.matches(condition))
-    }
-
-    fn deadline(&self, row: &TwinRow<'_>, last_message_at: Timestamp) -> Timestamp {
-        let silent_since = if last_message_at == Timestamp::NEVER {
-            row.created_at().max(self.rule.created_at)
-        } else {
-            last_message_at
-        };
-        silent_since.saturating_add(self.rule.silent_for)
     }
 }

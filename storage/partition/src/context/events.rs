@@ -6,6 +6,7 @@ use roost_model::{BatchError, BatchHeader, Record, SequenceNumber, StoredBatch, 
 use super::Context;
 use crate::error::PartitionError;
 use crate::pack;
+use crate::table::clock_steps::ClockSteps;
 use crate::table::mark::{self, Mark};
 use crate::table::window::{self, OpenWindow, Window};
 use crate::table::{self, EVENT, PARTITION, SESSION};
@@ -17,7 +18,28 @@ const MAX_BATCH_BYTES: usize = 8 << 10;
 const MIN_PACKS_PER_WINDOW: u64 = 32;
 
 impl Context<'_> {
-    /// Returns the enqueue time for new events: the envelope's time, clamped to be monotonic.
+    /// Sets the stream's time back to that of the log entry, if it is further ahead than skew explains.
+    pub(crate) fn follow_clock(&mut self) -> Result<(), PartitionError> {
+        if !self.rules.follows_clock {
+            return Ok(());
+        }
+        self.sessions.write().set_time(self.at);
+        let last = self.row.last_enqueued_at;
+        if !last.is_ahead_of(self.at) && !self.at.is_ahead_of(last) {
+            return Ok(());
+        }
+        let before: ClockSteps = self.entry(&ClockSteps::key())?.unwrap_or_default();
+        let mut steps = before.clone();
+        self.row.last_enqueued_at = steps.follow(self.row.begin..=self.row.next, last, self.at);
+        if steps != before {
+            self.put_entry(&ClockSteps::key(), &steps);
+            // Ends the open pack, which would otherwise wait for the former time.
+            self.write_sessions();
+        }
+        Ok(())
+    }
+
+    /// Returns the enqueue time for new events: the envelope's time, unless the stream's is later.
     pub(crate) fn enqueue_time(&self) -> Timestamp {
         self.at.max(self.row.last_enqueued_at)
     }

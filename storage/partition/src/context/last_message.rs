@@ -15,11 +15,8 @@ impl Context<'_> {
     pub(crate) fn last_message_at(&self, device: &DeviceId) -> Result<Timestamp, PartitionError> {
         let saved: Option<Timestamp> =
             self.entry(&entry::key_of_device(Keyspace::LastMessage, device))?;
-        let current = self
-            .sessions
-            .read()
-            .last_message_at(identity::device_key(device));
-        Ok(current.max(saved.unwrap_or(Timestamp::NEVER)))
+        let sessions = self.sessions.read();
+        Ok(sessions.last_message_at(identity::device_key(device), saved))
     }
 
     /// Saves the time of an ended session's last telemetry. `key` is its identity key.
@@ -84,9 +81,15 @@ impl Context<'_> {
         Ok(())
     }
 
+    /// Returns whether `time` was taken after `earlier`.
+    pub(crate) fn is_later(&self, time: Timestamp, earlier: Timestamp) -> bool {
+        time > earlier || self.rules.follows_clock && time.follows(earlier, self.at)
+    }
+
     fn advance_last_message(&mut self, key: &[u8], at: Timestamp) -> Result<(), PartitionError> {
         let key = Key::new(Keyspace::LastMessage, identity::device_part(key));
-        if self.entry::<Timestamp>(&key)? < Some(at) {
+        let saved = self.entry::<Timestamp>(&key)?;
+        if saved.is_none_or(|saved| self.is_later(at, saved)) {
             self.put_entry(&key, &at);
         }
         Ok(())

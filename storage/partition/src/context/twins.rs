@@ -1,6 +1,7 @@
 //! Reads and writes twins while log entries are applied.
 
 use roost_model::kv::ForkPoint;
+use roost_model::routing::TwinUse;
 use roost_model::{Identity, Twin, TwinRef, identity_key};
 
 use super::Context;
@@ -8,7 +9,8 @@ use crate::change_feed::Change;
 use crate::desired_change::DesiredChange;
 use crate::desired_change_buffer::BufferedChange;
 use crate::error::PartitionError;
-use crate::table::{self, TWIN};
+use crate::table::routes::{self, RoutesHead};
+use crate::table::{self, TWIN, entry};
 
 impl Context<'_> {
     /// Returns an identity's twin, or the default if none is stored.
@@ -38,7 +40,29 @@ impl Context<'_> {
         self.put_twin_as(identity, twin, Change::Document)
     }
 
-    /// Stores a twin, and records `change` for the change feeds.
+    /// Keeps an identity's twin for the routes of earlier events, before it is replaced by `new`. Call this before the
+    /// change is announced, so that its own event is routed by the new twin.
+    pub(crate) fn keep_past_twin(
+        &mut self,
+        identity: &Identity,
+        new: &TwinRef<'_>,
+    ) -> Result<(), PartitionError> {
+        let head: RoutesHead = self.entry(&RoutesHead::key())?.unwrap_or_default();
+        if head.twin_use == TwinUse::Nothing {
+            return Ok(());
+        }
+        let (old, next) = (self.twin(identity)?, self.next_event());
+        let identity = identity_key(identity);
+        let key = routes::past_twin_key(&identity, next);
+        // If there is one already, no event has arrived while `old` applied.
+        if head.twin_use.sees_change(&old.view(), new) && self.entry::<Vec<u8>>(&key)?.is_none() {
+            self.put_entry(&key, &old.bytes().map_or(&[][..], |bytes| bytes));
+            self.put_entry(&routes::index_key(next, &identity), &entry::suffix(&key));
+        }
+        Ok(())
+    }
+
+    /// Stores a twin, and records `change` for the change feeds. [`Self::keep_past_twin`] must have been called.
     pub(crate) fn put_twin_as(
         &mut self,
         identity: &Identity,
@@ -78,6 +102,7 @@ impl Context<'_> {
 
     pub(crate) fn delete_twin(&mut self, identity: &Identity) -> Result<(), PartitionError> {
         let key = identity_key(identity);
+        self.keep_past_twin(identity, &TwinRef::NEW)?;
         self.reindex(&key, &TwinRef::NEW)?;
         self.tx.delete(TWIN, &key);
         Ok(())

@@ -152,6 +152,14 @@ impl Row {
         self.last_message_at = self.last_message_at.max(cell.arrived_at);
         let column = cell.column;
         match self.search(&cell.sensor, column) {
+            // The clock was set back between the two.
+            Ok(index)
+                if self.cells[index].sequence < cell.sequence
+                    && self.cells[index].arrived_at.is_ahead_of(cell.arrived_at) =>
+            {
+                self.last_message_at = cell.arrived_at;
+                self.cells[index] = cell;
+            }
             Ok(index)
                 if (self.cells[index].time, self.cells[index].sequence)
                     > (cell.time, cell.sequence) => {}

@@ -9,6 +9,7 @@ use crate::table::alarm::{self, AlarmCursor};
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::PartitionRow;
 use crate::table::route_worker::{self, StoredRouteWorker};
+use crate::table::routes::RoutesHead;
 use crate::table::rows::Rows;
 use crate::table::stream::Stream;
 use crate::table::tail::{Tail, TailWriter};
@@ -41,8 +42,17 @@ fn advance_route_workers(
     at: Timestamp,
     batch: &mut Batch,
 ) -> Result<(), PartitionError> {
+    // Forget the routing's version, because the restored routing may be older than this partition's data.
+    if let Some(head) = entry::read::<RoutesHead>(rows, &RoutesHead::key())? {
+        let etag = ETag::default();
+        let key = rows.prefix.key(&entry::suffix(&RoutesHead::key()));
+        batch.put(
+            PARTITION,
+            &key,
+            &entry::encode_internal(&RoutesHead { etag, ..head }),
+        );
+    }
     for mut worker in StoredRouteWorker::all(rows)? {
-        // Forget the routing version, because the restored routing may be older than this partition's data.
         worker.routing = ETag::default();
         worker.record.skip_to(row.begin, at);
         if worker.record.next >= row.next {

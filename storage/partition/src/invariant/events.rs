@@ -9,6 +9,8 @@ use roost_model::{ConnectionEpoch, Record, StoredBatch, Timestamp};
 use super::Findings;
 use crate::error::PartitionError;
 use crate::reader::Reader;
+use crate::table::clock_steps::ClockSteps;
+use crate::table::entry;
 use crate::table::entry::RefusedRecords;
 use crate::table::event;
 
@@ -16,6 +18,8 @@ pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), Part
     let row = reader.row();
     let mut at = row.begin;
     let mut time = Timestamp::NEVER;
+    let steps = reader.read(|rows, _| entry::read(rows, &ClockSteps::key()))?;
+    let steps: ClockSteps = steps.unwrap_or_default();
     let mut bytes = 0;
     let mut last_sequences = BTreeMap::new();
     let batches = reader.read(|rows, row| {
@@ -29,13 +33,12 @@ pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), Part
         findings.require(header.base_sequence == at, "events have no gaps", || {
             format!("{header:?} at {at}")
         });
-        findings.require(
-            header.enqueued_at >= time,
-            "event times are monotonic",
-            || format!("{header:?} after {time:?}"),
-        );
+        let ordered = steps.ordered_time(header.base_sequence, header.enqueued_at);
+        findings.require(ordered >= time, "event times are monotonic", || {
+            format!("{header:?} after {time:?}")
+        });
         at = header.next_sequence();
-        time = header.enqueued_at;
+        time = ordered;
         bytes += batch.records.len() as u64;
         if !event::is_gap(&batch) {
             check_order(reader, &batch, &mut last_sequences, findings)?;

@@ -160,7 +160,7 @@ fn clear(
             last_message_at, ..
         } if reason == ClearReason::MessageReceived => {
             let last = context.last_message_at(&alarm.device)?;
-            if last <= *last_message_at {
+            if !context.is_later(last, *last_message_at) {
                 return Ok(());
             }
             *last_message_at = last;

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use roost_model::alarm::{
-    AlarmCause, AlarmId, AlarmMutes, AlarmProgress, AlarmRecord, ClearReason, Severity,
+    AlarmCause, AlarmId, AlarmMutes, AlarmProgress, AlarmRecord, AlarmSources, ClearReason,
+    Severity,
 };
 use roost_model::kv::Keyspace;
 use roost_model::{DeviceId, Timestamp};
@@ -84,6 +85,8 @@ pub(crate) enum AlarmUpdate {
         revision: Timestamp,
         raise_when: String,
     },
+    /// Since level 11.
+    Sources(AlarmSources),
 }
 
 impl AlarmEvaluation {
@@ -185,7 +188,9 @@ impl AlarmUpdate {
             [Keyspace::PendingAlarm, Keyspace::Alarm].map(|keyspace| id.key(keyspace));
         let key = match self {
             Self::Cancel | Self::Raise { .. } => pending,
-            Self::Progress(_) | Self::Revise { .. } if context.alarm(&pending)?.is_some() => {
+            Self::Progress(_) | Self::Revise { .. } | Self::Sources(_)
+                if context.alarm(&pending)?.is_some() =>
+            {
                 pending
             }
             _ => open,
@@ -221,6 +226,10 @@ impl AlarmUpdate {
             }
             Self::Progress(progress) => {
                 record.details.progress = progress;
+                context.put_alarm(&key, &record);
+            }
+            Self::Sources(sources) => {
+                record.details.extension = sources.to_extension();
                 context.put_alarm(&key, &record);
             }
             Self::Revise {

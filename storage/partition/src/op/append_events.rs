@@ -95,6 +95,9 @@ impl AppendEvents {
         if filter.stored > 0 {
             context.store_events(filter.stored, filter.records())?;
         }
+        if context.sessions.read().has_corrected_time() {
+            context.write_sessions();
+        }
         Ok(Appended { base, exceptions })
     }
 }

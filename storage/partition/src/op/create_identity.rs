@@ -86,6 +86,7 @@ impl CreateIdentity {
         record_creation(&record, generation.is_some(), context)?;
         context.reparent(&record.identity.device, &[], &record.parent_scopes)?;
         context.record_change(&record.identity);
+        context.keep_past_twin(&record.identity, &twin)?;
         context.announce_lifecycle(&record, true, twin)?;
         if let Some(keys) = edge {
             keys.add_modules(&record, context)?;

@@ -116,6 +116,7 @@ impl Prepared<'_> {
                 .map(|patch| (patch, reported_version)),
             at: context.at,
         };
+        context.keep_past_twin(&record.identity, &new)?;
         context.announce_twin_change(record, !self.is_merge, &notice)?;
         context.put_twin(&record.identity, &self.twin)?;
         let change = self.desired.map(|patch| DesiredChange {

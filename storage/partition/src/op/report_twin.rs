@@ -64,6 +64,7 @@ impl ReportTwin {
                 .map(|patch| (patch, new.reported_version)),
             at: context.at,
         };
+        context.keep_past_twin(&self.identity, &twin.view())?;
         context.announce_twin_change(&record, false, &notice)?;
         context.put_twin_as(&self.identity, &twin, Change::Report)?;
         Ok(new.reported_version)

@@ -80,6 +80,7 @@ impl UpdateTwin {
             reported: None,
             at: context.at,
         };
+        context.keep_past_twin(&self.identity, &twin.view())?;
         context.announce_twin_change(&record, self.replace, &notice)?;
         context.put_twin(&self.identity, &twin)?;
         let desired = updated.desired.map(|patch| DesiredChange {

@@ -59,12 +59,10 @@ impl RowSource<'_> {
 
     /// Returns when the device or one of its modules last sent telemetry.
     pub(super) fn last_message_at(&self, device: &[u8]) -> Result<Timestamp, PartitionError> {
-        let current = self.sessions.read().last_message_at(device);
         let suffix = entry::suffix(&Key::new(Keyspace::LastMessage, device));
-        match self.view.get(PARTITION, &self.prefix.key(&suffix))? {
-            Some(row) => Ok(current.max(entry::decode_internal(&row)?)),
-            None => Ok(current),
-        }
+        let saved = self.view.get(PARTITION, &self.prefix.key(&suffix))?;
+        let saved = saved.map(|row| entry::decode_internal(&row)).transpose()?;
+        Ok(self.sessions.read().last_message_at(device, saved))
     }
 
     fn device_of(&self, module_key: &[u8]) -> Result<IdentityRecord, PartitionError> {

@@ -114,14 +114,10 @@ impl Reader {
 
     /// Returns when the device or one of its modules last sent telemetry.
     pub fn last_message_at(&self, device: &DeviceId) -> Result<Timestamp, PartitionError> {
-        let current = self
-            .shared
-            .sessions
-            .read()
-            .last_message_at(device.as_str().as_bytes());
-        let saved: Option<Timestamp> =
-            self.internal_entry(&entry::key_of_device(Keyspace::LastMessage, device))?;
-        Ok(current.max(saved.unwrap_or(Timestamp::NEVER)))
+        // Locked first, so that a session cannot end between the two reads.
+        let sessions = self.shared.sessions.read();
+        let saved = self.internal_entry(&entry::key_of_device(Keyspace::LastMessage, device))?;
+        Ok(sessions.last_message_at(device.as_str().as_bytes(), saved))
     }
 
     /// Returns the retained-message limits, or `None` if the defaults apply.
@@ -187,7 +183,6 @@ impl Reader {
         &self,
         key: &Key,
     ) -> Result<Option<T>, PartitionError> {
-        let row = self.read(|rows, _| Ok(rows.get(PARTITION, &entry::suffix(key))?))?;
-        row.map(|row| entry::decode_internal(&row)).transpose()
+        self.read(|rows, _| entry::read(rows, key))
     }
 }

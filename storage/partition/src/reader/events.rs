@@ -6,8 +6,9 @@ use roost_model::{BatchHeader, Record, SequenceNumber, StoredBatch, Timestamp};
 
 use super::Reader;
 use crate::error::PartitionError;
-use crate::table::event;
+use crate::table::clock_steps::ClockSteps;
 use crate::table::mark::Mark;
+use crate::table::{entry, event};
 
 /// Where the stream begins and ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,7 +17,7 @@ pub struct EventBounds {
     pub begin: SequenceNumber,
     /// The sequence number of the next event.
     pub next: SequenceNumber,
-    /// The enqueue time of the newest event ever stored, or `Timestamp::NEVER`.
+    /// The enqueue time of the newest event ever stored, or `Timestamp::NEVER`. It follows a clock that is set back.
     pub last_enqueued_at: Timestamp,
 }
 
@@ -95,18 +96,28 @@ impl Reader {
     /// # Errors
     /// Fails on a database error or on corrupt or missing rows.
     pub fn sequence_at_or_after(&self, time: Timestamp) -> Result<SequenceNumber, PartitionError> {
+        self.search_by_time(time, Timestamp::NEVER)
+    }
+
+    /// Like [`Self::sequence_at_or_after`], and [trusts](ClockSteps::trust_until) the dates up to a time.
+    pub(crate) fn search_by_time(
+        &self,
+        time: Timestamp,
+        trusted_until: Timestamp,
+    ) -> Result<SequenceNumber, PartitionError> {
         self.read(|rows, row| {
-            if row.last_enqueued_at < time {
+            let mut steps: ClockSteps = entry::read(rows, &ClockSteps::key())?.unwrap_or_default();
+            steps.trust_until(trusted_until);
+            if steps.ordered_time(row.next, row.last_enqueued_at) < time {
                 return Ok(row.next);
             }
-            // Enqueue times are monotonic, so use binary search.
             let stream = self.stream(rows, row);
             let mut low = row.begin;
             let mut high = row.next;
             while low < high {
                 let middle = SequenceNumber(low.get() + (high.get() - low.get()) / 2);
                 let header = stream.header_of(middle)?;
-                if header.enqueued_at < time {
+                if steps.ordered_time(middle, header.enqueued_at) < time {
                     low = header.next_sequence();
                 } else {
                     high = header.base_sequence;

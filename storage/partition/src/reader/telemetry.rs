@@ -11,6 +11,7 @@ use super::Reader;
 use crate::error::PartitionError;
 use crate::pack::Batches;
 use crate::read_view::ReadView;
+use crate::table::clock_steps::ClockSteps;
 use crate::table::window::{self, Window};
 use crate::table::{PARTITION, event, identity};
 
@@ -48,7 +49,7 @@ struct Scan<'a, F> {
 
 impl Reader {
     /// Passes the events that match `query` to `visit`, until it breaks or `budget` is exhausted. The event at which it
-    /// breaks counts as remaining.
+    /// breaks counts as remaining. An event of a wrong clock has the time by which it is searched.
     ///
     /// Also ends after `max_misses` windows of the index without a match. The summary then has a remaining range, and no
     /// [`ScanSummary::within_budget`].
@@ -60,7 +61,7 @@ impl Reader {
         query: &EventQuery,
         budget: &HistorySettings,
         max_misses: u64,
-        visit: impl FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>,
+        mut visit: impl FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>,
     ) -> Result<ScanSummary, PartitionError> {
         let _guard = self.shared.export_guard();
         let lookup = self.lookup(query)?;
@@ -72,10 +73,11 @@ impl Reader {
         }
         let newest = self.bounds().last_enqueued_at;
         remaining.end = remaining.end.min(self.sequence_at_or_after(times.end)?);
+        let steps: ClockSteps = self.internal_entry(&ClockSteps::key())?.unwrap_or_default();
         let mut scan = Scan {
             query,
             budget,
-            visit,
+            visit: |event, at, record| visit(event, steps.ordered_time(event, at), record),
             remaining,
             loaded: Batches::default(),
             events: 0,

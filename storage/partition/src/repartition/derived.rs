@@ -4,20 +4,19 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use bincode::Decode;
 use roost_model::kafka::Commit;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::plain::{Login, Retained, RetainedLimits};
 use roost_model::routing::RouteWorkerRecord;
-use roost_model::{PartitionId, Timestamp};
+use roost_model::{PartitionId, SequenceNumber, Timestamp, partition_of};
 
 use crate::error::PartitionError;
-use crate::table::entry::{self, ChildIndex};
+use crate::table::entry::{self, ChildIndex, read};
 use crate::table::partition_row::PartitionRow;
 use crate::table::queue::{self, RowKind};
 use crate::table::route_worker::{self, StoredRouteWorker};
 use crate::table::rows::{Row, Rows};
-use crate::table::{IDENTITY, PARTITION, QUEUE, identity};
+use crate::table::{IDENTITY, PARTITION, QUEUE, TWIN, identity, routes};
 
 /// Counts a target's rows, and raises its counters to the highest of all sources.
 pub(super) fn partition_row(
@@ -59,6 +58,30 @@ pub(super) fn partition_row(
         }
     }
     Ok(row)
+}
+
+/// Gives a target the twins of the devices that have left it, until its routes have passed their events.
+pub(super) fn keep_moved_twins(
+    source: &Rows,
+    row: &PartitionRow,
+    target: &Rows,
+    count: u16,
+) -> Result<(), PartitionError> {
+    let workers = StoredRouteWorker::all(source)?;
+    if workers.iter().all(|worker| worker.record.next >= row.next) {
+        return Ok(());
+    }
+    for stored in source.scan_from(TWIN, &[]) {
+        let (key, twin) = stored?;
+        if partition_of(&identity::parse_key(&key)?.device, count) != row.partition {
+            let past = entry::suffix(&routes::past_twin_key(&key, SequenceNumber(u64::MAX)));
+            target.put(PARTITION, &past, &entry::encode_internal(&&twin[..]))?;
+            // After any past twin that the source has stored.
+            let index = entry::suffix(&routes::index_key(row.next.next(), &key));
+            target.put(PARTITION, &index, &entry::encode_internal(&past))?;
+        }
+    }
+    Ok(())
 }
 
 /// Makes every route begin at the first event of each added partition.
@@ -180,11 +203,6 @@ fn count_retained(target: &Rows) -> Result<(), PartitionError> {
         )?;
     }
     Ok(())
-}
-
-fn read<T: Decode<()>>(rows: &Rows, key: &Key) -> Result<Option<T>, PartitionError> {
-    let row = rows.get(PARTITION, &entry::suffix(key))?;
-    row.map(|row| entry::decode_internal(&row)).transpose()
 }
 
 fn scan(rows: &Rows, keyspace: Keyspace) -> impl Iterator<Item = Result<Row, PartitionError>> {

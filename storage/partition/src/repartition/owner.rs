@@ -6,8 +6,10 @@ use roost_model::plain::Retained;
 use roost_model::{DeviceId, Identity, PartitionId, partition_of};
 
 use crate::error::PartitionError;
+use crate::table::clock_steps::ClockSteps;
 use crate::table::gaps::Gaps;
 use crate::table::pending_will::{self, PendingWill};
+use crate::table::routes::RoutesHead;
 use crate::table::{
     BACKUP_TABLES, CHECKPOINT, FEEDBACK, IDENTITY, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, TWIN,
     alarm, entry, file, identity, job, queue, queue_expiry, route_worker, site, slot, tail, window,
@@ -101,6 +103,10 @@ fn of_entry(suffix: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionE
             Owner::Source
         }
         Keyspace::PastAlarm | Keyspace::PastAlarmIndex => Owner::Source,
+        Keyspace::Partition if key == ClockSteps::key() || key == RoutesHead::key() => {
+            Owner::Source
+        }
+        Keyspace::Routes | Keyspace::PastTwin | Keyspace::PastTwinIndex => Owner::Source,
         Keyspace::EnrollmentVersion => Owner::Source,
         Keyspace::PublishRules => Owner::All,
         Keyspace::ProfileUse => Owner::Rebuilt,

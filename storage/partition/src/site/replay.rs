@@ -100,7 +100,7 @@ fn apply_batches(
     let outer = (context.at, context.rules, context.hub.take());
     for (level, batch) in batches {
         context.rules = ApplyRules::at(level);
-        apply_each(batch, context, |operation, context| {
+        apply_each(batch, true, context, |operation, context| {
             if matches!(operation, Operation::ChangeSlot(_)) {
                 Ok(Err(OperationError::Skipped))
             } else {

@@ -26,6 +26,7 @@
 //! | `PastAlarm` | [position](alarm), device, 0, rule | [`PastAlarm`] |
 //! | `PastAlarmIndex` | device, 0, rule | positions, the oldest first |
 //! | `PendingModule` | identity key | the [`ETag`] of the module, or of its device, when it was created or restored |
+//! | `Routes`, `PastTwin`, `PastTwinIndex` | see [`routes`](super::routes) | |
 
 use bincode::{Decode, Encode};
 use roost_model::alarm::PastAlarm;
@@ -34,11 +35,16 @@ use roost_model::issued::DeviceCertificates;
 use roost_model::kafka::Commits;
 use roost_model::kv::{Entry, ForkPoint, Key, Keyspace};
 use roost_model::plain::{Login, PublishRules, Retained, RetainedLimits};
+use roost_model::routing::Routes;
 use roost_model::{ConnectionEpoch, DeviceId, ETag, Identity, Timestamp, codec, identity_key};
 
+use super::PARTITION;
 use super::alarm::{self, AlarmCursor, HistoryHead};
+use super::clock_steps::ClockSteps;
 use super::gaps::Gaps;
 use super::pending_will::{self, PendingWill};
+use super::routes::RoutesHead;
+use super::rows::Rows;
 use crate::error::PartitionError;
 
 pub(crate) const TAG: u8 = 7;
@@ -137,6 +143,12 @@ pub(crate) fn decode_internal<T: Decode<()>>(row: &[u8]) -> Result<T, PartitionE
     decode_value(&value)
 }
 
+/// Reads a value from one of the state machine's own keyspaces.
+pub(crate) fn read<T: Decode<()>>(rows: &Rows, key: &Key) -> Result<Option<T>, PartitionError> {
+    let row = rows.get(PARTITION, &suffix(key))?;
+    row.map(|row| decode_internal(&row)).transpose()
+}
+
 /// Decodes a row of [`Keyspace::KafkaCommits`].
 pub(crate) fn decode_commits(row: &[u8]) -> Result<Commits, PartitionError> {
     let (_, value): (ETag, Vec<u8>) = decode_value(row)?;
@@ -159,6 +171,14 @@ pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
             decode_internal::<HistoryHead>(row).map(drop)
         }
         Keyspace::Partition if key == Gaps::key() => decode_internal::<Gaps>(row).map(drop),
+        Keyspace::Partition if key == ClockSteps::key() => {
+            decode_internal::<ClockSteps>(row).map(drop)
+        }
+        Keyspace::Partition if key == RoutesHead::key() => {
+            decode_internal::<RoutesHead>(row).map(drop)
+        }
+        Keyspace::Routes => decode_internal::<Routes>(row).map(drop),
+        Keyspace::PastTwin | Keyspace::PastTwinIndex => decode_internal::<Vec<u8>>(row).map(drop),
         Keyspace::Partition if key == ForkPoint::key() => {
             decode_internal::<ForkPoint>(row).map(drop)
         }

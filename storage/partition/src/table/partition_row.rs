@@ -23,7 +23,7 @@ pub(crate) struct PartitionRow {
     pub(crate) begin: SequenceNumber,
     /// The sequence number of the next event.
     pub(crate) next: SequenceNumber,
-    /// The latest enqueue time, which never decreases.
+    /// The time of the stream. It decreases only at a [step](super::clock_steps).
     pub(crate) last_enqueued_at: Timestamp,
     /// Total bytes ever appended. `trimmed_bytes` is the total trimmed, rounded down to the last point at which the
     /// stream's size was recorded.
@@ -84,7 +84,6 @@ impl PartitionRow {
         debug_assert!(self.next >= before.next);
         debug_assert!((before.begin..=self.next).contains(&self.begin));
         debug_assert!(self.sessions_written_at <= self.next);
-        debug_assert!(self.last_enqueued_at >= before.last_enqueued_at);
         debug_assert!(self.last_epoch.get() >= before.last_epoch.get());
         debug_assert!(self.last_generation.get() >= before.last_generation.get());
         debug_assert!(self.last_message >= before.last_message);

@@ -14,7 +14,7 @@ use super::support::{GROUP, PARTITION, Replica, bodies, id};
 use crate::table::{EVENT, tail};
 use crate::{
     BackupRow, Partition, PartitionBackup, PartitionError, PartitionSettings, SnapshotError,
-    compression, pack, page, retention,
+    compression, pack, page,
 };
 
 /// Four events of this size fill a pack.
@@ -157,7 +157,8 @@ fn retention_trims_a_pack_only_when_its_last_event_has_expired() {
         (11, Some(11), ""),
     ] {
         let now = Timestamp(first.0 + expired);
-        let found = retention::trim_point(&source.reader(), now, Duration::ZERO, u64::MAX).unwrap();
+        let found =
+            super::retention::trim_point(&source.reader(), now, Duration::ZERO, u64::MAX).unwrap();
         assert_eq!(found, point.map(SequenceNumber));
         trim(&mut source, expired);
         assert_eq!(source.reader().bounds().begin.get(), point.unwrap_or(0));

@@ -5,8 +5,8 @@ use roost_model::{SequenceNumber, Timestamp};
 use super::support::disk::random_text;
 use super::support::{GROUP, Replica, record};
 use crate::operation::Output;
-use crate::retention::trim_point;
 use crate::{Partition, TrimEvents, TrimmedRange};
+use crate::{PartitionError, Reader, retention};
 
 /// Ten batches of three events, one second apart.
 fn ten_batches() -> Replica {
@@ -121,6 +121,19 @@ fn appends_and_trims_can_share_an_entry() {
     assert_eq!(starts, [20, 40, 40]);
     assert_eq!(replica.bodies().len(), 20);
     replica.assert_invariants();
+}
+
+pub(super) fn trim_point(
+    reader: &Reader,
+    now: Timestamp,
+    age: Duration,
+    max_bytes: u64,
+) -> Result<Option<SequenceNumber>, PartitionError> {
+    retention::trim_point(
+        reader,
+        retention::first_within_age(reader, now, age)?,
+        max_bytes,
+    )
 }
 
 #[test]

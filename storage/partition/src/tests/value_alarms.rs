@@ -5,6 +5,7 @@ mod leader;
 mod measurements;
 mod model;
 mod sensors;
+mod sources;
 
 use std::time::Duration;
 
@@ -246,7 +247,7 @@ fn a_dry_run_finds_the_alarms_that_the_rule_has_raised() {
     leader.wait(20);
     let (reader, rules) = (leader.replica.reader(), leader.rules.clone());
     let times = start..leader.replica.now;
-    let mut dry_run = AlarmDryRun::new(&reader, &rules, times, u64::MAX).unwrap();
+    let mut dry_run = AlarmDryRun::new(&reader, &rules, times, u64::MAX, Level::NEWEST).unwrap();
     while !dry_run.step().unwrap() {}
     let result = dry_run.finish().0;
     assert_eq!((result.raised, result.messages, result.matched), (2, 7, 4));
@@ -270,7 +271,8 @@ fn a_limited_dry_run_reads_the_newest_events_and_says_where_it_began() {
     let run = |max_events| {
         let (reader, rules) = (leader.replica.reader(), leader.rules.clone());
         let times = start..leader.replica.now;
-        let mut dry_run = AlarmDryRun::new(&reader, &rules, times, max_events).unwrap();
+        let mut dry_run =
+            AlarmDryRun::new(&reader, &rules, times, max_events, Level::NEWEST).unwrap();
         assert_eq!(dry_run.available(), 4);
         while !dry_run.step().unwrap() {}
         dry_run.finish().0

@@ -1,16 +1,18 @@
 //! The pending and raised alarms of a partition, and their changes that have yet to be proposed.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use roost_model::alarm::{FaultKind, ValueCause, Verdict};
+use roost_model::DeviceId;
+use roost_model::alarm::{AlarmSources, FaultKind, ValueCause, Verdict};
 use roost_model::document::RuleOptions;
-use roost_model::{DeviceId, Generation, Timestamp};
 
 use super::phases::{Phases, Slot};
 use super::rule_set::RuleIndex;
 use super::rules::Rules;
-use super::transition::Transition;
-use crate::op::ValueChange;
+use super::sources::record_source;
+use super::transition::{Arrival, Transition};
+use crate::op::{AlarmUpdate, ValueChange};
 use crate::table::identity;
 
 /// The number of changes after which no further event or timer is handled, until the changes are taken.
@@ -22,15 +24,17 @@ const MAX_ITEM_CHANGES: usize = 4096;
 pub(super) struct Alarms {
     pub(super) rules: Arc<Rules>,
     pub(super) phases: Phases,
+    /// The sources of each alarm that has any. Its rule has no sensors.
+    pub(super) sources: BTreeMap<(DeviceId, RuleIndex), AlarmSources>,
     pub(super) changes: Vec<ValueChange>,
 }
 
-/// Where a message is from, and when it arrived.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Arrival<'a> {
-    pub(super) device: &'a [u8],
-    pub(super) generation: Generation,
-    pub(super) at: Timestamp,
+/// What a verdict can do to its alarm.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    Nothing,
+    Continues,
+    StartsOrEnds,
 }
 
 impl Alarms {
@@ -55,7 +59,30 @@ impl Alarms {
             changes: &mut self.changes,
         };
         change(&mut transition);
+        if transition.phase.is_none() {
+            self.sources.remove(&(device.clone(), slot.rule));
+        }
         self.phases.set(device, slot, rule, transition.phase);
+    }
+
+    pub(super) fn effect_of(&self, device: &[u8], index: RuleIndex, verdict: &Verdict) -> Effect {
+        let (rule, is_true) = (&self.rules.all[index], verdict.true_branches != 0);
+        let may_end = verdict.clears || !rule.conditions.has_clear_condition();
+        match self.phases.get(device, index, &verdict.sensor) {
+            _ if !verdict.is_decisive() => Effect::Nothing,
+            _ if rule.is_on_silence() => Effect::Continues,
+            None if is_true => Effect::StartsOrEnds,
+            None => Effect::Nothing,
+            Some(phase) if is_true != phase.progress.has_ended => Effect::Continues,
+            Some(phase) if is_true || may_end || !phase.is_raised => Effect::StartsOrEnds,
+            Some(_) => Effect::Continues,
+        }
+    }
+
+    pub(super) fn set_sources(&mut self, key: (DeviceId, RuleIndex), sources: AlarmSources) {
+        if sources != AlarmSources::default() {
+            self.sources.insert(key, sources);
+        }
     }
 
     /// Applies what a message says about a rule. If that is not possible, sets the verdict's fault.
@@ -97,12 +124,25 @@ impl Alarms {
                 let Ok(sender) = identity::parse_key(arrival.device) else {
                     return;
                 };
-                self.change(&sender.device, &Slot::new(rule, &verdict.sensor), |alarm| {
-                    alarm.receive(verdict, arrival.at);
+                let key = (sender.device, rule);
+                let before = self.sources.remove(&key).unwrap_or_default();
+                let mut sources = before.clone();
+                let mut exists = false;
+                self.change(&key.0, &Slot::new(rule, &verdict.sensor), |alarm| {
+                    // The coverage still needs the message's own verdict.
+                    let mut verdict = verdict.clone();
+                    record_source(&mut sources, &mut verdict, alarm.needs_clear_condition());
+                    alarm.receive(&verdict, arrival.at);
                     if starts && alarm.phase.is_none() {
-                        alarm.start(verdict, cause(), arrival.generation, arrival.at);
+                        alarm.start(&verdict, cause(), &sources, arrival);
+                    } else if alarm.phase.is_some() && sources != before {
+                        alarm.update(AlarmUpdate::Sources(sources.clone()));
                     }
+                    exists = alarm.phase.is_some();
                 });
+                if exists {
+                    self.set_sources(key, sources);
+                }
             }
         }
     }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use roost_model::alarm::{AlarmId, AlarmRecord, DryRun, DryRunAlarm, DryRunFindings};
 use roost_model::document::AlarmRules;
-use roost_model::{DeviceId, SequenceNumber, Timestamp};
+use roost_model::{DeviceId, Level, SequenceNumber, Timestamp};
 
 use super::coverage::Coverage;
 use super::evaluator::Evaluator;
@@ -41,6 +41,7 @@ impl AlarmDryRun {
         rules: &AlarmRules,
         times: Range<Timestamp>,
         max_events: u64,
+        level: Level,
     ) -> Result<Self, PartitionError> {
         let mut inspection = Inspection::default();
         let result = &mut inspection.result;
@@ -56,7 +57,7 @@ impl AlarmDryRun {
             result.is_truncated = true;
         }
         Ok(Self {
-            evaluator: Evaluator::new(reader, &Rules::compile(rules, times.start)?),
+            evaluator: Evaluator::new(reader, &Rules::compile(rules, times.start, level)?),
             remaining: first..next,
             available,
             end: times.end,

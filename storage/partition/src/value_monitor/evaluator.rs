@@ -3,6 +3,8 @@
 //! Timers expire in the order of the stream: before the first event that was enqueued at or after their deadline. So
 //! the result does not depend on how far the evaluation lags behind.
 
+use std::cell::LazyCell;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -11,12 +13,14 @@ use roost_model::event::EventKind;
 use roost_model::{Record, SequenceNumber, Timestamp};
 use serde_json::Value as Json;
 
-use super::alarms::{Alarms, Arrival};
+use super::alarms::{Alarms, Effect};
 use super::coverage::Coverage;
 use super::inspection::Inspection;
 use super::phases::Phases;
+use super::repeats::RepeatSearch;
 use super::rules::Rules;
 use super::senders::Senders;
+use super::transition::Arrival;
 use crate::error::PartitionError;
 use crate::reader::Reader;
 use crate::table::identity;
@@ -56,6 +60,7 @@ impl Evaluator {
             alarms: Alarms {
                 rules: Arc::clone(rules),
                 phases: Phases::default(),
+                sources: BTreeMap::new(),
                 changes: Vec::new(),
             },
         }
@@ -88,7 +93,7 @@ impl Evaluator {
                     return Ok(progress);
                 }
                 if record.kind() == EventKind::Telemetry {
-                    self.evaluate_message(&record, at, coverage, run.as_deref_mut())?;
+                    self.evaluate_message(&record, sequence, at, coverage, run.as_deref_mut())?;
                     progress.messages += 1;
                 }
                 progress.next = sequence.next();
@@ -122,6 +127,7 @@ impl Evaluator {
     fn evaluate_message(
         &mut self,
         record: &Record,
+        sequence: SequenceNumber,
         at: Timestamp,
         coverage: &mut Coverage,
         mut run: Option<&mut Inspection>,
@@ -149,22 +155,38 @@ impl Evaluator {
                 .filter(|(_, rule)| at >= rule.starts_at)
             {
                 let mut applies = false;
+                let repeats = LazyCell::new(|| {
+                    let search = RepeatSearch { reader: &self.reader, rule, device, twin };
+                    search.run(record, &reading, sequence, at)
+                });
                 rule.conditions
                     .judge(&reading, twin, &mut |item, mut verdict| {
                         applies = true;
-                        self.alarms.receive(arrival, index, &mut verdict, &|| {
-                            rule.conditions.cause(item, twin)
-                        });
+                        let effect = self.alarms.effect_of(key, index, &verdict);
+                        if effect != Effect::Nothing {
+                            verdict.source = rule.conditions.source(item, &verdict);
+                            let is_repeat = effect == Effect::StartsOrEnds
+                                && self.rules.skips_repeats
+                                && verdict.time.is_some_and(|time| time != at)
+                                && repeats.as_ref().is_ok_and(|it| it.check(&mut verdict));
+                            if !is_repeat {
+                                let cause = || rule.conditions.cause(item, twin);
+                                self.alarms.receive(arrival, index, &mut verdict, &cause);
+                            }
+                        }
                         if let (Some(run), Some(fault)) = (&mut run, &verdict.fault) {
                             run.warn(key, fault);
                         }
                         coverage.record_verdict(index, verdict, at);
                     });
+                if let Some(Err(error)) = LazyCell::get(&repeats) {
+                    tracing::warn!(%error, "cannot search for repeated readings, so they are judged again");
+                }
                 if !applies {
                     coverage.record_gap(index, &self.rules, reading.is_binary(), at);
                 }
                 if let Some(run) = &mut run {
-                    run.add_message(key, rule, &reading, twin, applies);
+                    rule.conditions.count(&reading, twin, &mut run.result);
                 }
             }
         });

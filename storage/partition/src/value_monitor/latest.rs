@@ -109,7 +109,10 @@ impl Evaluator {
             let conditions = &rule.conditions;
             let is_timed = conditions.has_times();
             let mut items = Vec::new();
-            conditions.judge(&reading, twin, &mut |item, verdict| {
+            conditions.judge(&reading, twin, &mut |item, mut verdict| {
+                if verdict.true_branches != 0 {
+                    verdict.source = conditions.source(item, &verdict);
+                }
                 items.push((verdict, conditions.cause(item, twin)))
             });
             for (verdict, cause) in items.into_iter().rev() {

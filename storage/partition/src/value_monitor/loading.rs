@@ -1,16 +1,17 @@
 //! Takes over stored alarms, and starts alarms from earlier messages.
 
 use roost_model::alarm::{
-    AlarmCause, AlarmId, AlarmProgress, AlarmRecord, ClearReason, ValueCause, Verdict,
+    AlarmCause, AlarmId, AlarmProgress, AlarmRecord, AlarmSources, ClearReason, ValueCause, Verdict,
 };
 use roost_model::kv::Keyspace;
 use roost_model::{DeviceId, Timestamp};
 
-use super::alarms::Arrival;
 use super::evaluator::Evaluator;
 use super::latest::Latest;
 use super::phases::{Phase, Slot};
 use super::rule_set::RuleIndex;
+use super::sources::record_source;
+use super::transition::Arrival;
 use crate::error::PartitionError;
 use crate::op::{AlarmUpdate, ValueChange};
 use crate::table::identity::device_key;
@@ -79,6 +80,9 @@ impl Evaluator {
                 if is_sensor_gone && phase.is_none() {
                     rule_with_new_sensors = Some(index);
                 }
+            } else {
+                let key = (device.clone(), index);
+                self.alarms.set_sources(key, record.details.sources());
             }
             self.alarms
                 .phases
@@ -207,7 +211,7 @@ impl Evaluator {
             } else {
                 self.raising_message(record, slot, latest, is_changed)?
             };
-        if let Some((verdict, cause)) = raising {
+        if let Some((mut verdict, cause)) = raising {
             phase.progress = AlarmProgress {
                 branches: verdict.true_branches,
                 has_ended: false,
@@ -221,6 +225,14 @@ impl Evaluator {
                 },
             );
             self.update(record, AlarmUpdate::Progress(phase.progress));
+            // The stored sources have the branches of the former condition.
+            let mut sources = AlarmSources::default();
+            record_source(&mut sources, &mut verdict, false);
+            if sources != record.details.sources() {
+                self.update(record, AlarmUpdate::Sources(sources.clone()));
+            }
+            let key = (record.device.clone(), slot.rule);
+            self.alarms.set_sources(key, sources);
         } else if is_changed {
             let clear = AlarmUpdate::Clear {
                 revision,

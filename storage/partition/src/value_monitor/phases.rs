@@ -90,6 +90,12 @@ impl Phase {
     /// Continues the timeout of the same alarm under earlier rules. Without that, allows for the messages before `now`
     /// whose time was not stored, and for devices that have to reconnect.
     pub(super) fn resume(mut self, earlier: Option<Self>, rule: &Rule, now: Timestamp) -> Self {
+        for time in [&mut self.since, &mut self.seen_at] {
+            // The clock has been set back.
+            if time.is_ahead_of(now) {
+                *time = now;
+            }
+        }
         if let Some(earlier) = earlier {
             (self.seen_at, self.grace_until) = (earlier.seen_at, earlier.grace_until);
             return self;

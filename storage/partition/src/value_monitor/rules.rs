@@ -6,7 +6,7 @@ use std::time::Duration;
 use roost_model::alarm::{MessageReader, Severity, ValueConditions};
 use roost_model::document::{AlarmRules, RuleOptions};
 use roost_model::query::Program;
-use roost_model::{ETag, Timestamp};
+use roost_model::{ETag, Level, Timestamp};
 
 use super::rule_set::{RuleIndex, RuleSet};
 use crate::error::PartitionError;
@@ -17,6 +17,8 @@ pub(super) struct Rules {
     pub(super) all: Box<[Rule]>,
     /// The newest revision that the hub had when the rules were read.
     pub(super) last_revision: Timestamp,
+    /// Whether a reading is skipped if an earlier message had its sensor and time.
+    pub(super) skips_repeats: bool,
 }
 
 /// A rule on values, or on a silent field.
@@ -38,7 +40,11 @@ pub(super) struct Rule {
 
 impl Rules {
     /// Compiles a hub's rules on values. None starts later than `now`, even if the clock that saved it was ahead.
-    pub(super) fn compile(rules: &AlarmRules, now: Timestamp) -> Result<Arc<Self>, PartitionError> {
+    pub(super) fn compile(
+        rules: &AlarmRules,
+        now: Timestamp,
+        level: Level,
+    ) -> Result<Arc<Self>, PartitionError> {
         let invalid = |error| PartitionError::row("alarm rule", error);
         let mut all = Vec::new();
         for (name, rule) in &rules.by_name {
@@ -54,7 +60,7 @@ impl Rules {
                 hold_for: value.trigger.hold_for.max(rule.silent_for),
                 options: rule.options.clone(),
                 starts_at: value.starts_at.min(now),
-                conditions: ValueConditions::new(value, &rule.options, &rules.measurements)
+                conditions: ValueConditions::new(value, &rule.options, &rules.measurements, level)
                     .map_err(invalid)?,
                 target: rule.condition().map_err(invalid)?,
             });
@@ -62,6 +68,7 @@ impl Rules {
         Ok(Arc::new(Self {
             all: all.into(),
             last_revision: rules.last_created_at,
+            skips_repeats: level >= Level::V0_8,
         }))
     }
 

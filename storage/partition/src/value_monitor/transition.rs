@@ -13,13 +13,22 @@
 //! is pending from the field's first value on, and each value restarts its timer.
 
 use roost_model::alarm::{
-    AlarmCause, AlarmDetails, AlarmId, AlarmProgress, AlarmRecord, ClearReason, ValueCause, Verdict,
+    AlarmCause, AlarmDetails, AlarmId, AlarmProgress, AlarmRecord, AlarmSources, ClearReason,
+    ValueCause, Verdict,
 };
 use roost_model::{DeviceId, Generation, Timestamp};
 
 use super::phases::{Phase, SEEN_INTERVAL};
 use super::rules::Rule;
 use crate::op::{AlarmUpdate, ValueChange};
+
+/// Where a message is from, and when it arrived.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Arrival<'a> {
+    pub(super) device: &'a [u8],
+    pub(super) generation: Generation,
+    pub(super) at: Timestamp,
+}
 
 /// One alarm while it is changed.
 pub(super) struct Transition<'a> {
@@ -32,13 +41,13 @@ pub(super) struct Transition<'a> {
 }
 
 impl Transition<'_> {
-    /// Starts the alarm, as of a message at `at`.
+    /// Starts the alarm, as of a message's arrival.
     pub(super) fn start(
         &mut self,
         verdict: &Verdict,
         cause: ValueCause,
-        generation: Generation,
-        at: Timestamp,
+        sources: &AlarmSources,
+        Arrival { generation, at, .. }: Arrival<'_>,
     ) {
         let rule = self.rule;
         let progress = AlarmProgress {
@@ -69,6 +78,7 @@ impl Transition<'_> {
             cause,
             acknowledgement: None,
             details: AlarmDetails {
+                extension: sources.to_extension(),
                 sensor: self.sensor.to_owned(),
                 sensor_time: verdict.time,
                 progress,
@@ -115,9 +125,7 @@ impl Transition<'_> {
         if branches != 0 {
             progress.branches = self.stored_branches(branches);
         }
-        let needs_clear_condition =
-            phase.is_raised && rule.conditions.has_clear_condition() && !progress.has_ended;
-        progress.has_ended = branches == 0 && (verdict.clears || !needs_clear_condition);
+        progress.has_ended = branches == 0 && (verdict.clears || !self.needs_clear_condition());
         if rule.is_on_silence() {
             if is_true && phase.is_raised {
                 return self.end(ClearReason::MessageReceived, at);
@@ -131,6 +139,12 @@ impl Transition<'_> {
         } else {
             self.store(progress);
         }
+    }
+
+    /// Returns whether only `clearWhen` can end the alarm.
+    pub(super) fn needs_clear_condition(&self) -> bool {
+        let is_open = |phase: Phase| phase.is_raised && !phase.progress.has_ended;
+        self.rule.conditions.has_clear_condition() && self.phase.is_some_and(is_open)
     }
 
     /// Ends the phase at its [deadline](Phase::deadline).
@@ -193,7 +207,7 @@ impl Transition<'_> {
         }
     }
 
-    fn update(&mut self, update: AlarmUpdate) {
+    pub(super) fn update(&mut self, update: AlarmUpdate) {
         let id = AlarmId {
             device: self.device.clone(),
             rule: self.rule.name.clone(),

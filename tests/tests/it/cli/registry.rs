@@ -154,6 +154,12 @@ async fn modules_are_created_changed_and_deleted() {
         piped(&format!("device {change}")).await;
         assert_eq!(keys().await != before, is_replaced, "{change}");
     }
+    piped(&format!("module update cli-host camera --thumbprint {a}")).await;
+    piped("device update cli-host --generate-keys").await;
+    assert_eq!(
+        document("module show cli-host camera").await["authentication"]["type"],
+        "sas"
+    );
     piped("module update cli-host camera --x509-ca").await;
     piped("device update cli-host --generate-keys").await;
     for line in ["module list cli-host", "module show cli-host camera"] {

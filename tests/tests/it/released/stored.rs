@@ -82,7 +82,17 @@ async fn assert_upgrade_is_announced(hub: &ServiceClient, data: &Path) {
         settings["access"]["least_privilege"] == true
     };
     let changes = String::from_utf8(roost(data, "cluster upgrade --dry-run")).unwrap();
-    assert!(changes.contains("profile unrestricted: "), "{changes}");
+    for subject in [
+        "profile unrestricted",
+        "profile tasmota",
+        "profile shelly",
+        "setting retention.partition_size",
+    ] {
+        assert!(changes.contains(&format!("{subject}: ")), "{changes}");
+    }
+    for change in ["routed by the routes", "has raised an alarm clears it"] {
+        assert!(changes.contains(change), "{changes}");
+    }
     let of_first_hub = changes
         .lines()
         .skip(1)

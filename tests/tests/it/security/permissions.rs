@@ -168,6 +168,7 @@ PUT    /admin/hub/standby                                              O
 POST   /admin/hub/standby/peer                                         O
 POST   /admin/hub/standby/events/{p}                                   O
 POST   /admin/hub/demote                                               O
+POST   /admin/hub/confirm                                              O
 GET    /admin/hubs/{name}/ceilings                                     O
 PATCH  /admin/hubs/{name}/ceilings                                     O
 DELETE /admin/hubs/{name}/aliases/{alias}                              O

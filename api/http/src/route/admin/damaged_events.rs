@@ -1,6 +1,7 @@
 //! `/admin/cluster/damaged-events`: the damaged events that no other replica has.
 
 use roost_admin::storage::DamagedEvents;
+use roost_model::{PartitionId, SequenceNumber};
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -29,5 +30,18 @@ pub(crate) async fn skip(mut call: Call) -> HandlerResult {
     Record::set_details(&call.request, &Vec::from_iter(ranges).join("; "));
     let skipped =
         call.on_cluster(|cluster| async move { cluster.skip_damaged_events(confirmed).await });
-    respond::document(&skipped.await??)
+    let skipped = skipped.await??;
+    for hub in call.edge().all_hubs() {
+        for events in skipped.iter().filter(|it| it.hub == hub.hub_label()) {
+            let partition = PartitionId(events.partition);
+            let range = SequenceNumber(events.first_sequence_number)
+                ..SequenceNumber(events.last_sequence_number + 1);
+            if let Err(error) =
+                roost_broker::record_skipped_events(hub.client(), partition, range).await
+            {
+                tracing::warn!(%error, "cannot count the skipped events that kept sessions had not read");
+            }
+        }
+    }
+    respond::document(&skipped)
 }

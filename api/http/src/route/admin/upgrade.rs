@@ -1,5 +1,7 @@
 //! `/admin/cluster/upgrade`: what finishing an upgrade changes, and finishing it.
 
+mod events;
+
 #[cfg(test)]
 use roost_admin::ClusterLevel;
 use roost_admin::UpgradeChange;
@@ -11,7 +13,7 @@ use crate::call::Call;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
 
-/// Lists the policies, profiles and settings whose behaviour changes when the upgrade is finished. Roost extension.
+/// Lists the policies, rules, profiles and settings whose behaviour changes when the upgrade is finished. Roost extension.
 ///
 /// The list is empty if there is no upgrade to finish.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/cluster/upgrade", operation_id = "listUpgradeChanges",
@@ -24,6 +26,7 @@ pub(crate) async fn changes(call: Call) -> HandlerResult {
                 policy_changes(&hub),
                 profile_changes(&hub)?,
                 provisioning_changes(&hub).await?,
+                events::changes(&hub)?,
             ];
             changes.extend(found.into_iter().flatten());
         }

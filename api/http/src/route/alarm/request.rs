@@ -29,6 +29,7 @@ pub(super) fn parse(
     stored: Option<&AlarmRule>,
 ) -> Result<AlarmRuleSpec, ApiError> {
     let mut options = stored.map(|rule| rule.options.clone()).unwrap_or_default();
+    let every_item = fields.get("everyItem").and_then(Value::as_bool);
     take_options(&mut fields, &mut options)?;
     let mut request = read_fields(fields)?;
     let target_condition = request.target_condition.take().unwrap_or_default();
@@ -48,6 +49,19 @@ pub(super) fn parse(
             "the rule has {old}, which cannot be replaced by {new}: delete the rule first, or use another name"
         );
         return Err(ApiError::new(Code::CONFLICT, text));
+    }
+    let selects_items = options.selects_items(match &trigger {
+        AlarmTrigger::Value(value) => Some(value),
+        AlarmTrigger::Silence(_) => None,
+    });
+    match every_item {
+        Some(false) if selects_items => {
+            return Err(ApiError::invalid(
+                "everyItem cannot be false: a rule tests every item that it selects, so name one by its index instead",
+            ));
+        }
+        None => options.tests_every_item &= selects_items,
+        Some(_) => {}
     }
     Ok(AlarmRuleSpec {
         trigger,

@@ -78,6 +78,8 @@ routes! {
         {extension, audit("back up events"), bounds(Buffered, Unthrottled, NoGrowth)},
     POST   "/admin/hub/demote"                         ManageHub      => standby::demote
         {extension, at_standby, audit("demote site"), bounds(Buffered, Unthrottled, NoGrowth)},
+    POST   "/admin/hub/confirm"                        ManageHub      => standby::confirm
+        {extension, at_standby, audit("confirm site"), bounds(Buffered, Unthrottled, NoGrowth)},
     GET    "/admin/routing"                            ManageHub      => routing::get
         {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     PUT    "/admin/routing"                            ManageHub      => routing::put

@@ -67,7 +67,7 @@ fn put_access(id: &str) -> MetaCommand {
 /// One command for each part that a standby copies, apart from the configuration.
 fn copied_changes() -> Vec<MetaCommand> {
     let document: Routing = serde_json::from_str("{}").unwrap();
-    let routing = HubRouting::default().revise(document, Timestamp(1));
+    let routing = HubRouting::default().revise(document, Timestamp(1), Level::NEWEST);
     let certificate = HubCertificate {
         chain_pem: "chain".to_owned(),
         key_pem: "key".to_owned(),

@@ -14,7 +14,7 @@ pub(super) struct RuleOptions {
     /// The sensor's own time, by which --for is measured, such as '$body.time'
     #[arg(long, value_name = "EXPRESSION")]
     time_from: Option<String>,
-    /// Test each item that field() selects, instead of the last; --every-item=false turns it off
+    /// Test each item that field() selects, which is the default
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     every_item: Option<bool>,
     /// Clear an alarm once no message has met --when for this long
@@ -52,8 +52,5 @@ pub(super) fn remove_omitted(request: &mut AlarmRuleRequest, stored: &AlarmRule)
         if old.is_some() {
             new.get_or_insert_default();
         }
-    }
-    if stored.every_item == Some(true) {
-        request.every_item.get_or_insert(false);
     }
 }

@@ -291,9 +291,6 @@ impl RuleArgs {
                 report(format!("{option} {old}"));
             }
         }
-        if before.every_item == Some(true) && after.every_item != Some(true) {
-            report("--every-item".to_owned());
-        }
         if self.severity.is_none() && before.severity != after.severity {
             report(format!("--severity {}", before.severity.name()));
         }

@@ -56,10 +56,9 @@ pub(super) fn rules(rules: &[AlarmRule]) -> Table {
 }
 
 /// Returns the labels and values of a rule for a terminal. A field that the rule lacks is empty.
-pub(super) fn rule_fields(rule: &AlarmRule) -> [(&'static str, String); 18] {
+pub(super) fn rule_fields(rule: &AlarmRule) -> [(&'static str, String); 17] {
     let text = |value: Option<&str>| one_line(value.unwrap_or_default()).into_owned();
     let [judged, unjudged] = coverage(rule);
-    let every_item = (rule.every_item == Some(true)).then_some("yes");
     let watched = match rule.target_condition.trim() {
         "" => "all devices",
         condition => condition,
@@ -75,7 +74,6 @@ pub(super) fn rule_fields(rule: &AlarmRule) -> [(&'static str, String); 18] {
         ("field", text(rule.field.as_deref())),
         ("per", text(rule.per.as_deref())),
         ("time from", text(rule.time_from.as_deref())),
-        ("every item", text(every_item)),
         ("watches", text(Some(watched))),
         ("severity", rule.severity.name().to_owned()),
         ("devices", rule.matched_devices.to_string()),

@@ -6,6 +6,7 @@ use roost::output::{Paint, one_line, outln, pretty_json};
 use roost_model::{DeviceId, Identity, SymmetricKey};
 use serde_json::{Value, json};
 
+use super::credentials::CredentialChange;
 use crate::cli::confirm::Confirm;
 use crate::cli::identity::IdentityArgs;
 use crate::service::{ServiceClient, TargetArgs};
@@ -85,18 +86,19 @@ impl RegenerateKeyArgs {
     }
 }
 
-/// Replaces both keys of each module that has keys, because whoever had the device's key could read or create them.
+/// Gives new keys to each module that has keys or thumbprints, because whoever had the device's key could read or choose
+/// them.
 pub(super) async fn regenerate_module_keys(
     client: &ServiceClient,
     device: &DeviceId,
 ) -> anyhow::Result<()> {
     let replace = async {
-        for module in client.modules(device).await? {
-            if module.authentication() == "sas" {
+        for mut module in client.modules(device).await? {
+            if matches!(module.authentication(), "sas" | "selfSigned") {
                 let identity = Identity::module(device.clone(), module.text("moduleId").parse()?);
-                client
-                    .regenerate_keys(&identity, KeySelection::Both.policy())
-                    .await?;
+
+                CredentialChange::GenerateKeys.apply(&mut module.document)?;
+                client.update_identity(&identity, &module).await?;
                 eprintln!(
                     "replaced the keys of the module {}",
                     one_line(&identity.to_string())

@@ -7,8 +7,9 @@ use serde_json::Value;
 use super::format_value;
 
 /// The settings that bound how much is kept, each with the data that it bounds.
-const BOUNDS: [(&str, &str); 4] = [
+const BOUNDS: [(&str, &str); 5] = [
     ("retention.age", "events"),
+    ("retention.max_age", "events"),
     ("retention.partition_size", "events"),
     ("files.max_age", "files"),
     ("jobs.job_history_seconds", "ended jobs"),
@@ -28,17 +29,14 @@ pub(super) fn describe(before: &Settings, after: &Settings) -> Vec<String> {
 
 /// Returns a bound in seconds or bytes, or `None` if it is invalid.
 fn amount(name: &str, value: &Value) -> Option<u64> {
-    let Some(text) = value.as_str() else {
-        return value.as_u64();
+    let amount = match value.as_str() {
+        None => value.as_u64()?,
+        Some(text) if name.ends_with("_size") => text.parse::<ByteSize>().ok()?.bytes(),
+        Some(text) => duration::parse(text).ok()?.as_secs(),
     };
-    if name.ends_with("_size") {
-        return text.parse::<ByteSize>().ok().map(ByteSize::bytes);
-    }
-    match duration::parse(text).ok()?.as_secs() {
-        // An age of zero keeps files for ever.
-        0 => Some(u64::MAX),
-        seconds => Some(seconds),
-    }
+    // An age or a size of zero is no limit.
+    let is_unlimited = amount == 0 && !name.ends_with("_seconds");
+    Some(if is_unlimited { u64::MAX } else { amount })
 }
 
 #[cfg(test)]

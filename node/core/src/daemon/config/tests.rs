@@ -208,7 +208,7 @@ fn values_out_of_range_are_errors_that_name_the_key() {
         ("# partitions = 4", "partitions = 0", "hub.partitions"),
         ("# age = \"1day\"", "age = \"1s\"", "hub.retention.age"),
         (
-            "# partition_size = \"4 GiB\"",
+            "# partition_size = \"0 B\"",
             "partition_size = 5",
             "hub.retention.partition_size",
         ),
@@ -408,7 +408,7 @@ fn a_duration_with_an_ambiguous_unit_is_rejected() {
     }
     // A size is not a duration.
     let size = EXAMPLE.replacen(
-        "# partition_size = \"4 GiB\"",
+        "# partition_size = \"0 B\"",
         "partition_size = \"30 MiB\"",
         1,
     );

@@ -111,6 +111,7 @@ fn start_hubs(config: &NodeConfig, cluster: &Cluster, files: FileLimit) -> (Hubs
         config.sessions.clone(),
         Some(sinks.clone()),
         Some(config.file_storage()),
+        Some(roost_broker::find_unread),
     );
     sinks.attach(&hubs);
     let edge = Edge::for_hubs(&hubs, config.hub.name.clone())

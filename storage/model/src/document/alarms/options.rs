@@ -23,7 +23,7 @@ pub struct RuleOptions {
     pub per: String,
     /// The expression for the time of a reading.
     pub time_from: String,
-    /// Whether each item that `field()` selects is tested, rather than the last.
+    /// Whether each item that `field()` selects is tested even before the upgrade to 0.8 is finished.
     pub tests_every_item: bool,
     /// Clears an alarm once no message has met its condition for this long.
     pub clear_after: Duration,
@@ -66,6 +66,15 @@ impl RuleOptions {
             raise_when: format!("{field} != null"),
             ..ValueTrigger::default()
         }))
+    }
+
+    /// Returns whether a rule with this trigger, or on silence, reads a field that can select several items of an array.
+    pub fn selects_items(&self, trigger: Option<&ValueTrigger>) -> bool {
+        let presence = self.presence_trigger().ok().flatten();
+        let compiled = presence.as_ref().or(trigger).map(ValueTrigger::compile);
+        compiled.and_then(Result::ok).is_some_and(|(raise, clear)| {
+            raise.selects_items() || clear.is_some_and(|it| it.selects_items())
+        })
     }
 
     /// Returns whether both read the same values as those of the same sensors.

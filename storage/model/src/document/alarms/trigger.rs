@@ -103,10 +103,10 @@ impl ValueTrigger {
         Ok(())
     }
 
-    pub(super) fn warnings(&self, tests_every_item: bool) -> Vec<String> {
+    pub(super) fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         for (field, compiled) in self.named_conditions() {
-            let found = compiled.warnings(tests_every_item).into_iter();
+            let found = compiled.warnings().into_iter();
             warnings.extend(found.map(|warning| format!("{field} {warning}")));
         }
         if self.clear_when.trim() == self.raise_when.trim() {

@@ -17,7 +17,15 @@ use super::{Origin, Parsed, Parser};
 /// The maximum number of warnings about one text.
 const MAX_WARNINGS: usize = 3;
 
-/// A subtraction that is also a valid path.
+/// A subtraction in a query that is also a valid path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Ambiguity {
+    pub text: String,
+    /// How the path is written unambiguously.
+    pub path: String,
+}
+
+/// A subtraction that is also a valid path, while it is parsed.
 pub(super) struct Difference {
     /// Byte offsets in the query.
     span: Range<usize>,
@@ -109,21 +117,23 @@ impl Parser<'_> {
         }
     }
 
-    /// Returns a warning for each of the first subtractions that could have been meant as a path.
+    /// Returns the subtractions that could have been meant as a path.
+    pub(super) fn ambiguities(&self) -> impl Iterator<Item = Ambiguity> {
+        let subtractions = self.differences.iter().filter(|it| !it.is_read_as_path);
+        subtractions.map(|difference| Ambiguity {
+            text: self.text[difference.span.clone()].to_owned(),
+            path: difference.path.to_string(),
+        })
+    }
+
+    /// Returns a warning for each of the first ambiguities.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let warning = |difference: &Difference| {
+        let warning = |Ambiguity { text, path }| {
             format!(
-                "{:.100} is read as a subtraction: write {:.120} for a name with a hyphen, or put spaces around the minus sign",
-                &self.text[difference.span.clone()],
-                difference.path.to_string()
+                "{text:.100} is read as a subtraction: write {path:.120} for a name with a hyphen, or put spaces around the minus sign"
             )
         };
-        self.differences
-            .iter()
-            .filter(|difference| !difference.is_read_as_path)
-            .take(MAX_WARNINGS)
-            .map(warning)
-            .collect()
+        self.ambiguities().take(MAX_WARNINGS).map(warning).collect()
     }
 
     /// Parses `span` as a subtraction. The last term may end after it, as a function call does.

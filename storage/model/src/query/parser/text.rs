@@ -4,6 +4,7 @@ use serde_json::Value as Json;
 
 use super::super::ast::{Query, Source};
 use super::super::versions;
+use super::hyphens::Ambiguity;
 use super::{Origin, Parser};
 
 /// The text of a query or condition.
@@ -23,6 +24,11 @@ impl<'t> QueryText<'t> {
             Some((parser, _)) => parser.into_respelled(),
             None => self.as_str().to_owned(),
         }
+    }
+
+    /// Returns the first subtraction in this input that could have been meant as a path. Invalid input has none.
+    pub fn ambiguity(self) -> Option<Ambiguity> {
+        self.parse(Origin::Input)?.0.ambiguities().next()
     }
 
     /// Returns the warnings about this input.

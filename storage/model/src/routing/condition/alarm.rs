@@ -208,8 +208,14 @@ impl AlarmCondition {
         self.condition.reads_twin && self.finds_field(subject)
     }
 
+    /// Returns whether a field can select several items of an array.
+    pub(crate) fn selects_items(&self) -> bool {
+        let mut fields = self.inputs.iter().filter_map(Input::field);
+        fields.any(|name| name.contains('[') && name.contains(['*', '=']))
+    }
+
     /// Describes what is probably a mistake, as the rest of a sentence that begins with the condition's name.
-    pub(crate) fn warnings(&self, tests_every_item: bool) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<String> {
         if self.inputs.is_empty() {
             return vec!["is a constant, because it reads nothing of a message".to_owned()];
         }
@@ -230,11 +236,6 @@ impl AlarmCondition {
                 Value::Number(number) => Some((*operator, *number)),
                 _ => None,
             }));
-            if name.contains("[*]") && !tests_every_item {
-                warnings.push(format!(
-                    "reads only the last item of {name}, and misses a peak in an earlier one: set everyItem"
-                ));
-            }
             if !is_satisfiable(&bounds) {
                 warnings.push(format!(
                     "is never true, because no value of {name} meets all of its comparisons"

@@ -13,7 +13,8 @@ use crate::routing::secret::{MASK, Secret};
 use crate::routing::worker::to_one_line;
 
 /// Query parameters known not to be secret. Any other may be a key, as with Azure Functions.
-const PUBLIC_PARAMETERS: [&str; 10] = [
+const PUBLIC_PARAMETERS: [&str; 11] = [
+    "subscribers",
     "db",
     "rp",
     "org",

@@ -7,13 +7,13 @@ fn an_endpoint_gets_new_workers_with_its_first_route_or_a_new_start_time() {
         (Some("earliest"), false, None),
         (Some("earliest"), true, Some((1, Timestamp(0)))),
         (Some("earliest"), true, Some((1, Timestamp(0)))),
-        (Some("earliest"), false, None),
-        (Some("earliest"), true, Some((2, NOW))),
-        (None, true, Some((2, NOW))),
+        (Some("earliest"), false, Some((1, Timestamp(0)))),
+        (Some("earliest"), true, Some((1, Timestamp(0)))),
+        (None, true, Some((1, Timestamp(0)))),
         (
             Some("1970-01-01T00:00:09Z"),
             true,
-            Some((3, Timestamp(9000))),
+            Some((2, Timestamp(9000))),
         ),
     ];
     let mut stored = HubRouting::default();
@@ -23,12 +23,46 @@ fn an_endpoint_gets_new_workers_with_its_first_route_or_a_new_start_time() {
             "routes": [{"name": "r", "endpointNames": ["e"], "isEnabled": is_enabled}],
         });
         stored = revise(&stored, document).unwrap();
-        let worker = stored.routed_endpoints().next();
+        let worker = stored.routed_endpoints(Level::NEWEST).next();
         assert_eq!(
             worker.map(|(worker, ..)| (worker.id.0, worker.from)),
             expected,
             "{start:?}"
         );
+    }
+}
+
+#[test]
+fn until_the_upgrade_is_finished_an_endpoint_loses_its_workers_with_its_last_route() {
+    let mut stored = HubRouting::default();
+    for (is_enabled, expected) in [(true, Some(1)), (false, None), (true, Some(2))] {
+        let route = json!({"name": "r", "endpointNames": ["e"], "isEnabled": is_enabled});
+        let document = json!({"endpoints": {"http": [webhook("e")]}, "routes": [route]});
+        let document = serde_json::from_value(document).unwrap();
+        stored = stored.revise(document, NOW, Level::FLOOR).unwrap();
+        let worker = stored.routed_endpoints(Level::FLOOR).next();
+        assert_eq!(worker.map(|(worker, ..)| worker.id.0), expected);
+    }
+}
+
+#[test]
+fn routes_say_how_much_of_a_twin_they_read() {
+    for (condition, enrichment, expected) in [
+        ("$body.tags = 1", "text", TwinUse::Nothing),
+        ("$twin.tags.owner = 'a'", "text", TwinUse::Tags),
+        ("true", "$twin.tags.site", TwinUse::Tags),
+        (
+            "$twin.properties.reported.on",
+            "$twin.tags.site",
+            TwinUse::Everything,
+        ),
+    ] {
+        let routing = create(json!({
+            "endpoints": {"http": [webhook("e")]},
+            "routes": [route("r", condition, "e")],
+            "enrichments": [{"key": "k", "value": enrichment, "endpointNames": ["e"]}],
+        }));
+        assert_eq!(routing.unwrap().routes().twin_use, expected, "{condition}");
     }
 }
 

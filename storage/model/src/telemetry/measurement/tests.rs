@@ -379,7 +379,7 @@ proptest! {
 
         let rules = rules_with(&definition);
         let rule = &rules.by_name["r"];
-        let conditions = ValueConditions::new(rule.value.as_ref().unwrap(), &rule.options, &rules.measurements).unwrap();
+        let conditions = ValueConditions::new(rule.value.as_ref().unwrap(), &rule.options, &rules.measurements, crate::Level::NEWEST).unwrap();
         let mut reader = ValueConditions::message_reader([&conditions].into_iter());
         let mut judged = Vec::new();
         conditions.judge(&reader.read(&record, NOW), &Value::Null, &mut |_, verdict| {

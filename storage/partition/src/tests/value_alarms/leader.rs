@@ -44,14 +44,14 @@ pub(super) fn spec(raise_when: &str, hold_for_seconds: u64, clear_when: &str) ->
 impl Leader {
     pub(super) fn new(identities: &[&str]) -> Self {
         let mut replica = Replica::new();
-        replica.level = Level::FLOOR;
+        replica.level = Level::NEWEST;
         for name in identities {
             replica.create(name);
         }
         let (reader, rules) = (replica.reader(), AlarmRules::default());
         Self {
             silence: AlarmMonitor::new(&reader, &rules, replica.now).unwrap(),
-            values: ValueMonitor::new(&reader, &rules, replica.now).unwrap(),
+            values: ValueMonitor::new(&reader, &rules, replica.now, replica.level).unwrap(),
             rules,
             mutes: AlarmMutes::default(),
             applied: Vec::new(),
@@ -64,7 +64,7 @@ impl Leader {
     pub(super) fn begin_term(&mut self) -> ValueMonitor {
         let (reader, now) = (self.replica.reader(), self.replica.now);
         self.silence = AlarmMonitor::new(&reader, &self.rules, now).unwrap();
-        let values = ValueMonitor::new(&reader, &self.rules, now).unwrap();
+        let values = ValueMonitor::new(&reader, &self.rules, now, self.replica.level).unwrap();
         std::mem::replace(&mut self.values, values)
     }
 

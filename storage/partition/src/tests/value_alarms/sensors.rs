@@ -105,6 +105,7 @@ fn an_alarm_ends_once_each_true_alternative_has_been_false() {
 #[test]
 fn an_alarm_of_level_8_stays_open_until_a_message_ends_it() {
     let mut leader = Leader::new(&["a"]);
+    leader.replica.level = roost_model::Level::FLOOR;
     leader.save(&spec(EITHER, 0, ""));
     assert_eq!(send(&mut leader, json!([{"l1": 20}])), 1);
     leader.wait(1);

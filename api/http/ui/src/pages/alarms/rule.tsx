@@ -55,7 +55,6 @@ const VALUE_OPTIONS: Input[] = [
   TIME_FROM,
   option("clearAfter", "Clear after", "1h", "If no message meets the condition for this long."),
   option("keepFor", "Keep open for", "5m", "The minimum duration of an alarm."),
-  { name: "everyItem", label: "Test every item that field() selects", type: "checkbox", advanced: true },
 ];
 /** The hub keeps these unless a request has them. */
 const TEXT_OPTIONS = ["field", "per", "timeFrom", "clearAfter", "keepFor"] as const;
@@ -113,7 +112,7 @@ export function ruleActions(toRule: (values: Fields) => Partial<Fields>, stored?
       body: {
         ...Object.fromEntries(fields.map(([field, text]) => [field, text?.trim() || undefined])),
         ...Object.fromEntries(textOptions(rule, stored)),
-        ...((rule.everyItem || stored?.everyItem) && { everyItem: Boolean(rule.everyItem) }),
+        ...(rule.everyItem && { everyItem: true }),
       },
     });
   };
@@ -157,7 +156,6 @@ export const ruleEditor = (stored?: AlarmRule): EditorProps => ({
     targetCondition: stored?.targetCondition,
     severity: stored?.severity,
     ...Object.fromEntries(TEXT_OPTIONS.map((name) => [name, stored?.[name] ?? undefined])),
-    everyItem: stored?.everyItem ? "on" : "",
   },
   inputs: ({ kind }) => [
     { ...NAME, disabled: Boolean(stored) },

@@ -172,8 +172,14 @@ async function regenerateKeys(policyKey: string | undefined, id: string, moduleI
 /** Replaces the keys of a device's modules, because whoever had the device's credential could read or create them. */
 async function regenerateModuleKeys(id: string): Promise<void> {
   try {
-    for (const { moduleId, authentication } of await api<Module[]>(`/devices/${encode(id)}/modules`)) {
+    const path = `/devices/${encode(id)}/modules`;
+    for (const module of await api<Module[]>(path)) {
+      const { moduleId, authentication } = module;
       if (authentication.type === "sas") await regenerateKeys("both", id, moduleId);
+      if (authentication.type === "selfSigned") {
+        const body = { ...module, authentication: { type: "sas" } };
+        await api(`${path}/${encode(moduleId)}`, { method: "PUT", headers: { "if-match": "*" }, body });
+      }
     }
   } catch (failure) {
     throw new Failure(`The device is changed, but its modules may keep their keys. ${(failure as Failure).message}`);

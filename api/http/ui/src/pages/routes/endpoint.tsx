@@ -141,7 +141,7 @@ function pauseButton({ endpointId: name, isPaused }: EndpointHealth): VNode {
   const label = isPaused ? "Resume" : "Pause";
   return editorButton(label, `${label} ${name}?`, () => ({
     submit: label,
-    intro: isPaused ? "Delivery continues where it was paused." : "Events wait for as long as retention keeps them.",
+    intro: isPaused ? "Delivery continues where it was paused." : "Events wait until you resume it.",
     command: () => roost(`endpoint ${label.toLowerCase()}`, [name]),
     run: () => updateEndpoint(name, { isPaused: isPaused ? undefined : true }),
   }));

@@ -50,7 +50,7 @@ const routeInputs = (routing: Routing, endpoint?: string, stored?: Route): Input
     name: "enabled",
     label: "Enabled",
     type: "checkbox",
-    hint: "An endpoint without an enabled route drops its backlog. Pause the endpoint to keep it.",
+    hint: "Messages that have already arrived are still delivered.",
   },
 ];
 
@@ -181,7 +181,7 @@ export const routeButtons = (route: Route): Content => [
     confirmButton(
       "Delete",
       route.name,
-      `If this is the last enabled route to ${route.endpointNames.join(", ")}, that endpoint drops its backlog. The event stream keeps all messages.`,
+      "Messages that have already arrived are still delivered. The event stream keeps all messages.",
       roost("route delete", [route.name]),
       () =>
         changeRouting((routing) => {

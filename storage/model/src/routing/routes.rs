@@ -1,0 +1,37 @@
+//! The part of a hub's routing that partitions store, so that each event is routed as of its arrival.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+
+use super::document::Routing;
+use super::route::{Enrichment, Route};
+use super::twin_use::TwinUse;
+use super::worker::RouteWorkerId;
+
+/// The routes and enrichments of one version of the routing.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Routes {
+    /// The routing without its endpoints, and so without secrets.
+    pub document: Routing,
+    /// The name of each route worker's endpoint.
+    pub workers: BTreeMap<RouteWorkerId, String>,
+    pub twin_use: TwinUse,
+}
+
+impl Routes {
+    pub(super) fn new(routing: &Routing, workers: BTreeMap<RouteWorkerId, String>) -> Self {
+        let enabled = routing.all_routes().filter(|route| route.is_enabled);
+        let paths = routing.enrichments.iter().filter_map(Enrichment::twin_path);
+        let conditions = enabled.map(Route::compile).flat_map(Result::ok);
+        let uses = conditions.chain(paths.flatten()).map(|it| it.twin_use());
+        Self {
+            twin_use: uses.max().unwrap_or_default(),
+            document: Routing {
+                endpoints: Default::default(),
+                ..routing.clone()
+            },
+            workers,
+        }
+    }
+}
