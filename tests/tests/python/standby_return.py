@@ -51,7 +51,7 @@ def start_without_the_standby(home):
     for node in range(len(home.nodes)):
         home.kill(node)
         home.start(node)
-        until("a confirmed node", lambda: is_primary(home, node))
+        until("a confirmed node", lambda node=node: is_primary(home, node))
     until("an acknowledgement", lambda: send(home) == 204)
 
 

@@ -27,7 +27,7 @@ def losing(hub, cause, session, shared=0):
     before = counts()
     yield
     expected = before[0] + session, before[1] + shared
-    until(f"{expected} losses by {cause}", lambda: all(map(int.__ge__, counts(), expected)))
+    until(f"{expected} losses by {cause}", lambda: all(map(int.__ge__, counts(), expected, strict=True)))
     equal(counts(), expected)
 
 
