@@ -139,6 +139,10 @@ impl Profile {
                 "a publish to a topic in \"replies\" no longer reaches another device's own topics",
             ),
             (
+                self.replies.is_empty() && self.publish.iter().any(|it| it.as_str() == "+/rpc"),
+                "devices can still call each other on +/rpc, until you add that topic to \"replies\"",
+            ),
+            (
                 self.shares_mapped_topics(),
                 "devices no longer receive each other's messages on the topics of twins and methods",
             ),

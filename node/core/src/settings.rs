@@ -41,7 +41,7 @@ pub fn section_defaults() -> Settings {
         FileStoreSettings::NAME: FileStoreSettings::default(),
         ThrottleSettings::NAME: ThrottleSettings::default(),
         MqttSettings::NAME: MqttSettings::default(),
-        AccessSettings::NAME: AccessSettings::default(),
+        AccessSettings::NAME: AccessSettings { least_privilege: true, ..AccessSettings::default() },
         AlarmSettings::NAME: AlarmSettings::default(),
         BackupSettings::NAME: BackupSettings::default(),
         DiskSettings::NAME: DiskSettings::default(),

@@ -140,6 +140,14 @@ const STORIES = {
       await submit(tab, confirmation, values);
       assert.equal((await read()).primaryKey !== old.primaryKey, isReplaced, JSON.stringify(values));
     }
+    const authentication = { type: "selfSigned", x509Thumbprint: { primaryThumbprint: THUMBPRINT } };
+    await hub.call("PUT", "/devices/host-1/modules/camera", { authentication });
+    await hub.call("PUT", "/devices/host-1/mqtt", { profile: "device", primaryPassword: "a stolen device's password" });
+    await tab.reload();
+    await tab.push("Replace keys");
+    await submit(tab, "Replace", { Key: "both" });
+    assert.equal((await hub.call("GET", "/devices/host-1/modules/camera")).authentication.type, "sas");
+    assert.equal((await hub.call("GET", "/devices/host-1/mqtt")).primaryPassword, false);
     await tab.go("devices");
     await hub.call("POST", "/devices", [{ id: "host-1", importMode: "delete" }]);
   },

@@ -44,6 +44,7 @@ def start_without_the_standby(home):
     logs = list(home.folder.glob("restarted-*.log"))
     until("a warning", lambda: any(COMMAND in log.read_text() for log in logs))
     assert any(COMMAND in obstacle for obstacle in home.status()["obstacles"])
+    assert COMMAND in home.as_owner("device", "create", "late", fails=True)
     home.as_owner("standby", "confirm", "--yes")
     until("an acknowledgement", lambda: send(home) == 204)
 

@@ -15,11 +15,13 @@ use crate::user_name::user_of_device;
 const REPLY_TAG: &str = "reply";
 
 impl Profile {
-    /// Tags a device's publish if it is a reply. The tag stays with the event and the retained message.
+    /// Tags a device's publish if it is a reply. A reply is not retained, because it would replace the receiver's
+    /// retained message.
     pub(crate) fn tag_reply(&self, client: &HubClient, publish: &mut Publish) {
         if self.is_reply(&publish.topic) && client.level() >= Level::V0_8 {
             let tag = (COMMAND_PROPERTY.to_owned(), REPLY_TAG.to_owned());
             publish.user_properties.push(tag);
+            publish.retain = false;
         }
     }
 

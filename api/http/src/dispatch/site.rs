@@ -86,14 +86,18 @@ fn check_epoch(asked: &HeaderValue, own: u64) -> Result<(), ApiError> {
 
 /// Turns an error into 503 if the site has stopped being the primary since [`check`]. The failover may have caused the
 /// error, for example by disconnecting a device. There is no reason code, because the request may have had an effect.
+///
+/// Also explains a 503 of a primary that waits for its standby.
 pub(super) fn excuse_failover(error: ApiError, route: &Route, edge: &Edge) -> ApiError {
-    match edge.cluster_hub().site_role().refusal() {
-        Some(text) if !route.is_served_at_standby() => {
-            let reason = format!("{text} ({error})");
-            ApiError::new(ErrorCode::ServiceUnavailable, text).because(reason)
-        }
-        _ => error,
-    }
+    let hub = edge.cluster_hub();
+    let text = match hub.site_role().refusal() {
+        Some(text) if !route.is_served_at_standby() => Some(text.to_owned()),
+        _ if error.code() == ErrorCode::ServiceUnavailable.into() => hub.why_site_waits(),
+        _ => None,
+    };
+    let Some(text) = text else { return error };
+    let reason = format!("{text} ({error})");
+    ApiError::new(ErrorCode::ServiceUnavailable, text).because(reason)
 }
 
 #[cfg(test)]

@@ -124,6 +124,13 @@ impl AlarmDryRun {
                     .entry(id)
                     .and_modify(|alarm| alarm.details.progress = progress);
             }
+            ValueChange::Update(id, AlarmUpdate::Sources(sources)) => {
+                let raised = self.open.get(&id).copied().flatten();
+                let raised = raised.map(|index| &mut self.inspection.result.alarms[index].alarm);
+                if let Some(alarm) = self.pending.get_mut(&id).or(raised) {
+                    alarm.details.extension = sources.to_extension();
+                }
+            }
             ValueChange::Update(id, AlarmUpdate::Clear { at, .. }) => {
                 if let Some(index) = self.open.remove(&id).flatten() {
                     self.inspection.result.alarms[index].cleared_at = Some(at);

@@ -2,12 +2,13 @@
 
 use std::process::Stdio;
 
+use reqwest::Method;
 use roost_harness::roost_binary;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::{assert_refused, roost};
-use crate::fixture::{POLICIES, file};
+use crate::fixture::{POLICIES, file, owner};
 
 async fn piped(line: &str) -> String {
     roost(&Vec::from_iter(line.split(' '))).await
@@ -168,6 +169,30 @@ async fn modules_are_created_changed_and_deleted() {
     piped("module delete cli-host camera").await;
     refused("module show cli-host camera", "(404)").await;
     piped("device delete cli-host").await;
+}
+
+#[tokio::test]
+async fn new_keys_for_a_stolen_device_remove_its_passwords() {
+    piped("device create cli-plain --profile tasmota").await;
+    for (change, is_removed) in [
+        ("update cli-plain --generate-keys", true),
+        ("regenerate-key cli-plain --key both", true),
+        ("regenerate-key cli-plain --key primary", false),
+        ("update cli-plain --x509-ca", false),
+    ] {
+        piped("device password cli-plain").await;
+        piped("device password cli-plain --key secondary").await;
+        piped(&format!("device {change}")).await;
+        let login = owner(0)
+            .call(Method::GET, "/devices/cli-plain/mqtt", None)
+            .await
+            .unwrap();
+        assert_eq!(login["profile"], "tasmota");
+        for field in ["primaryPassword", "secondaryPassword"] {
+            assert_eq!(login[field], !is_removed, "{change}");
+        }
+    }
+    piped("device delete cli-plain").await;
 }
 
 #[tokio::test]

@@ -51,6 +51,8 @@ def a_shelly_answers_back_ends_but_calls_no_device(hub):
         topic = f"{name}/rpc"
         target = hub.client(hub.device(name, profile), version=3)
         target.subscribe(topic)
+        panel.publish(topic, "kept", retain=True)
+        target.expect(topic, "kept")
         caller = hub.client(hub.device(f"{name}-caller", "shelly"), version=3, will=(topic, "will", 1))
         caller.publish(topic, request, retain=True)
         caller.publish("rpc-panel/rpc", "response")
@@ -60,6 +62,7 @@ def a_shelly_answers_back_ends_but_calls_no_device(hub):
         assert request in list(until_will)
         # A repeated subscription asks for the retained message.
         target.subscribe(topic)
+        target.expect(topic, "kept")
         for allowed in (panel, app):
             allowed.publish(topic, "allowed")
             target.expect(topic, "allowed")

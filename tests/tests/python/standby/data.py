@@ -87,7 +87,7 @@ def change(site, state):
 def contents(site):
     """Returns what a planned failover must leave exactly as it is."""
     paths = ["/devices/stored", "/twins/stored", "/devices/stored/messages/queue", "/jobs/v2/query"]
-    paths += ["/admin/routing", "/admin/policies", "/admin/profiles"]
+    paths += ["/admin/routing", "/admin/policies"]
     found = {path: site.rest("GET", path) for path in paths}
     return found | {
         "checkpoints": [checkpoint(site, partition) for partition in PARTITIONS],
@@ -95,6 +95,8 @@ def contents(site):
         "file": site.as_owner("files", "get", "stored/state.txt", "-"),
         "groups": site.as_owner("consumer-group", "list"),
         "limits": site.rest("GET", "/admin/hub")["limits"],
+        # The built-in profiles belong to the release.
+        "profiles": [profile for profile in site.rest("GET", "/admin/profiles") if not profile.get("builtIn")],
     }
 
 

@@ -105,6 +105,10 @@ fn profile_changes(hub: &Edge) -> Result<Vec<UpgradeChange>, ApiError> {
 }
 
 async fn provisioning_changes(hub: &Edge) -> Result<Vec<UpgradeChange>, ApiError> {
+    // A standby cannot read its enrollments. They are the primary's, whose list names the changes.
+    if hub.check_primary().is_err() {
+        return Ok(Vec::new());
+    }
     let report = Administration::new(hub.clone(), Permissions::NONE)
         .report()
         .await?;

@@ -14,7 +14,7 @@ pub(super) struct RuleOptions {
     /// The sensor's own time, by which --for is measured, such as '$body.time'
     #[arg(long, value_name = "EXPRESSION")]
     time_from: Option<String>,
-    /// Test each item that field() selects, which is the default
+    /// Test each item that field() selects, which is the default; --every-item=false needs a field with one item
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     every_item: Option<bool>,
     /// Clear an alarm once no message has met --when for this long

@@ -10,10 +10,11 @@ use reqwest::Method;
 use roost::files;
 use roost::output::{self, Paint, outln};
 use roost_broker::{Rights, hash_password};
-use roost_model::DeviceId;
 use roost_model::plain::PasswordHash;
+use roost_model::{DeviceId, Identity};
 use serde_json::{Value, json};
 
+use super::show::mqtt_login;
 use crate::cli::input::device_id;
 use crate::cli::profile;
 use crate::service::{KeyKind, ServiceClient, TargetArgs};
@@ -212,6 +213,26 @@ impl PasswordArgs {
         }
         Ok(())
     }
+}
+
+/// Removes a device's MQTT passwords, if it has any.
+pub(super) async fn remove_passwords(
+    client: &ServiceClient,
+    device: &DeviceId,
+) -> anyhow::Result<()> {
+    let remove = async {
+        let login = mqtt_login(client, &Identity::device(device.clone())).await?;
+        if login.is_some_and(|login| login.primary_password || login.secondary_password) {
+            let change = json!({"primaryPassword": null, "secondaryPassword": null});
+            put(client, device, &change).await?;
+            eprintln!(
+                "removed the MQTT passwords of {device}; `roost device password` generates a new one"
+            );
+        }
+        anyhow::Ok(())
+    };
+    let context = || format!("the MQTT passwords of {device} may still work");
+    remove.await.with_context(context)
 }
 
 async fn put(client: &ServiceClient, device: &DeviceId, change: &Value) -> anyhow::Result<Value> {

@@ -7,6 +7,7 @@ use roost_model::{DeviceId, Identity, SymmetricKey};
 use serde_json::{Value, json};
 
 use super::credentials::CredentialChange;
+use super::login::remove_passwords;
 use crate::cli::confirm::Confirm;
 use crate::cli::identity::IdentityArgs;
 use crate::service::{ServiceClient, TargetArgs};
@@ -36,7 +37,7 @@ pub(super) struct RegenerateKeyArgs {
 enum KeySelection {
     Primary,
     Secondary,
-    /// Both keys, and those of a device's modules
+    /// Both keys, and those of a device's modules; also removes its MQTT passwords
     Both,
     /// Exchange the primary and secondary keys
     Swap,
@@ -55,6 +56,7 @@ impl RegenerateKeyArgs {
         let keys = client.regenerate_keys(&identity, self.key.policy()).await?;
         if matches!(self.key, KeySelection::Both) && !identity.is_module() {
             regenerate_module_keys(&client, &identity.device).await?;
+            remove_passwords(&client, &identity.device).await?;
         }
         if self.json {
             outln!("{}", pretty_json(&keys)?);
@@ -96,7 +98,6 @@ pub(super) async fn regenerate_module_keys(
         for mut module in client.modules(device).await? {
             if matches!(module.authentication(), "sas" | "selfSigned") {
                 let identity = Identity::module(device.clone(), module.text("moduleId").parse()?);
-
                 CredentialChange::GenerateKeys.apply(&mut module.document)?;
                 client.update_identity(&identity, &module).await?;
                 eprintln!(

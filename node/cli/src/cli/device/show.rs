@@ -126,7 +126,7 @@ impl ShowOptions {
 }
 
 /// Reads the MQTT login. Returns `None` for a module, or a device without one.
-async fn mqtt_login(
+pub(super) async fn mqtt_login(
     client: &ServiceClient,
     identity: &Identity,
 ) -> anyhow::Result<Option<Received<MqttLogin>>> {

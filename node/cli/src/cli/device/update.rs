@@ -7,14 +7,16 @@ use roost_model::{DeviceId, Identity};
 use serde_json::{Value, json};
 
 use super::create::scope_of;
-use super::credentials::{CredentialChangeArgs, replaces_all};
+use super::credentials::{CredentialChange, CredentialChangeArgs, replaces_all};
+use super::login::remove_passwords;
 use super::regenerate_key::regenerate_module_keys;
 use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
 
 /// Change the status, credentials or parent of devices; all other fields stay
 ///
-/// If none of a device's old credentials remains valid, its modules get new keys too.
+/// If none of a device's old credentials remains valid, its modules get new keys too. --generate-keys also removes
+/// its MQTT passwords.
 #[derive(Debug, Args)]
 pub(super) struct UpdateArgs {
     /// The devices
@@ -96,6 +98,9 @@ impl UpdateArgs {
             }
             if replaces_all(&device.document["authentication"], &before) {
                 regenerate_module_keys(&client, id).await?;
+            }
+            if matches!(credentials, CredentialChange::GenerateKeys) {
+                remove_passwords(&client, id).await?;
             }
         }
         Ok(())

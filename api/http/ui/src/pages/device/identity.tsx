@@ -7,7 +7,14 @@ import type { Fields } from "../../parts/controls";
 import { type EditorProps, FieldError, type Inputs } from "../../parts/editor";
 import type { Input } from "../../parts/input";
 import { remove } from "../../parts/overlay";
-import type { AuthenticationUpdate, BulkRegenerateKeyResult, Device, DeviceUpdate, Module } from "../../schemas";
+import type {
+  AuthenticationUpdate,
+  BulkRegenerateKeyResult,
+  Device,
+  DeviceUpdate,
+  Module,
+  MqttLogin,
+} from "../../schemas";
 import { CaHint } from "./ca-warning";
 import { PASSWORD, profileInput } from "./mqtt";
 import type { Subject } from "./subject";
@@ -268,12 +275,17 @@ export const keysEditor = ({ id, module }: Subject): EditorProps => ({
       name: "key",
       label: "Key",
       choices: { secondary: "Secondary", primary: "Primary", both: "Both", swap: "Swap the two" },
-      hint: !module && "“Both” also replaces the keys of the device's modules",
+      hint: !module && "“Both” also replaces the keys of the device's modules, and removes its MQTT passwords",
     },
   ],
   command: ({ key }) => roost("device regenerate-key", [id], { module, key }),
   run: async ({ key }) => {
     await regenerateKeys(key, id, module);
-    if (key === "both" && !module) await regenerateModuleKeys(id);
+    if (key !== "both" || module) return;
+    await regenerateModuleKeys(id);
+    const path = `/devices/${encode(id)}/mqtt`;
+    const { primaryPassword, secondaryPassword } = await api<MqttLogin>(path);
+    const body = { primaryPassword: null, secondaryPassword: null };
+    if (primaryPassword || secondaryPassword) await api(path, { method: "PUT", body });
   },
 });
