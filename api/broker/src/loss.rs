@@ -39,7 +39,10 @@ pub(crate) enum Cause {
 impl Cause {
     pub(crate) fn record(self, client: &HubClient, recipient: Recipient<'_>, count: u64) {
         let (cause, reason) = match self {
-            Self::Retention => ("retention", "events were deleted before they were read"),
+            Self::Retention => (
+                "retention",
+                "events were deleted before they were read; the count includes those on other topics",
+            ),
             Self::Damage => (
                 "damage",
                 "damaged events were skipped before they were read",

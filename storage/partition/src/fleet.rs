@@ -109,7 +109,7 @@ impl FleetTable {
         let mut preview = MeasurementPreview::new(query);
         for (_, member) in sample {
             let mut messages = reader.recent_messages(&member.id, PREVIEW_MESSAGES)?;
-            messages.retain(|(at, _)| *at >= member.created_at);
+            messages.retain(|(at, record)| member.created.precedes(record.generation(), *at));
             preview.add_device(query, &member.id, &messages);
             if !may_continue() {
                 break;
@@ -212,7 +212,9 @@ impl FleetTable {
     ) -> SortedPage<SensorRow> {
         let measurements = &columns[query.fields.len()..];
         // An older value is that of a deleted device with the same id.
-        let is_current = |member: &Member, cell: &Cell| cell.arrived_at >= member.created_at;
+        let is_current = |member: &Member, cell: &Cell| {
+            member.created.precedes(cell.generation, cell.arrived_at)
+        };
         let cell = |member: &Member, sensor: &str, index: usize| {
             let sensor = if index < query.fields.len() {
                 ""
@@ -226,7 +228,7 @@ impl FleetTable {
             let newer = values.row(&member.id).map(|row| row.last_message_at);
             member.last_message_at.max(
                 newer
-                    .filter(|at| *at >= member.created_at)
+                    .filter(|at| *at >= member.created.at)
                     .unwrap_or_default(),
             )
         };

@@ -1,4 +1,5 @@
-//! The time by which retention works if an operator shortens `retention.age` while the cluster's clock is not trusted.
+//! The time by which retention works while the cluster's clock is not trusted, if an operator shortens `retention.age` or
+//! disk space is needed.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -14,16 +15,27 @@ use crate::node::Context;
 /// How often a running clock checks whether the cluster's is trusted again.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Counts from the partition's newest event at the time of the change, but never includes a jump of the cluster's time.
-/// Every replica has one, so that it survives a change of leader.
+/// A time, and the instant from which it advances.
+type Origin = Mutex<Option<(Timestamp, Instant)>>;
+
+/// Never includes a jump of the cluster's time. Every replica has one, so that it survives a change of leader.
 #[derive(Debug, Default)]
-pub(crate) struct FallbackClock(Mutex<Option<(Timestamp, Instant)>>);
+pub(crate) struct FallbackClock {
+    /// The partition's newest event when the age was shortened.
+    shortened: Origin,
+    /// The last trusted time, or else the partition's newest event when the replica started.
+    known: Origin,
+}
 
 impl FallbackClock {
-    /// Returns `None` unless the clock is running.
+    /// Returns `None` unless the age was shortened.
     pub(super) fn now(&self) -> Option<Timestamp> {
-        let (time, started_at) = (*self.0.lock())?;
-        Some(time.saturating_add(started_at.elapsed()))
+        advanced(&self.shortened)
+    }
+
+    /// Returns a time that has passed, however wrong the cluster's clock is.
+    pub(super) fn lower_bound(&self) -> Option<Timestamp> {
+        advanced(&self.known)
     }
 
     /// Starts the clock whenever the age is shortened at the primary site, and stops it once the cluster's is trusted.
@@ -37,6 +49,12 @@ impl FallbackClock {
             let now = context.cluster.clock().now();
             if previous.is_none() || context.cluster.may_drop_by_age() {
                 before_jump = (now.max(newest_event_at), Instant::now());
+            }
+            let is_trusted = context.cluster.may_drop_by_age();
+            if is_trusted || self.lower_bound().is_none() {
+                let is_known = is_trusted || newest_event_at.is_never();
+                let time = if is_known { now } else { newest_event_at };
+                *self.known.lock() = Some((time, Instant::now()));
             }
             // A shortening that precedes this node's start may have been made while the clock was trusted.
             let settings = context
@@ -52,9 +70,9 @@ impl FallbackClock {
                 tracing::info!(%hub, %partition, "the shorter retention.age counts from the newest event");
                 // A node that was cut off learns of a shortening late, when new events may have a wrong time.
                 let latest = before_jump.0.saturating_add(before_jump.1.elapsed());
-                *self.0.lock() = Some((newest_event_at.min(latest), Instant::now()));
+                *self.shortened.lock() = Some((newest_event_at.min(latest), Instant::now()));
             } else if self.now().is_some() && !is_needed() {
-                *self.0.lock() = None;
+                *self.shortened.lock() = None;
             }
             tokio::select! {
                 biased;
@@ -64,4 +82,9 @@ impl FallbackClock {
             }
         }
     }
+}
+
+fn advanced(origin: &Origin) -> Option<Timestamp> {
+    let (time, started_at) = (*origin.lock())?;
+    Some(time.saturating_add(started_at.elapsed()))
 }

@@ -46,10 +46,10 @@ pub(crate) async fn enforce_retention(leadership: Leadership) {
         let now = if leadership.may_drop_by_age() {
             Some(leadership.now())
         } else {
-            leadership
-                .fallback_clock
-                .now()
-                .map(|now| now.min(leadership.now()))
+            let clock = &leadership.fallback_clock;
+            let may_give_way = needs_space && until <= leadership.now();
+            let bound = clock.lower_bound().filter(|_| may_give_way);
+            clock.now().max(bound).map(|now| now.min(leadership.now()))
         };
         let trimmed = async {
             follow_clock(&leadership).await;

@@ -179,10 +179,16 @@ async fn events_that_only_a_route_holds_give_way_before_new_ones_are_refused() -
     exceed_smallest_size(&hub).await?;
     let old_events = owner.end_of(0).await?;
 
-    println!("half an hour later, the disk is nearly full");
+    println!("half an hour later, there are more events");
     hub.stop(1).await?;
     let clocks = Clocks::create(hub.fleet.folder(), 1)?;
     clocks.set(1, 1800)?;
+    hub.fleet.set_launcher(1, clocks.launcher(1));
+    hub.fleet.start_all(1..=1).await?;
+    exceed_smallest_size(&hub).await?;
+
+    println!("the node starts with a nearly full disk, and does not trust its clock yet");
+    hub.stop(1).await?;
     let disk = rustix::fs::statvfs(hub.fleet.folder())?;
     let reserve = format!(
         "ROOST_NODE__DISK_RESERVE_BYTES={}",
@@ -191,12 +197,11 @@ async fn events_that_only_a_route_holds_give_way_before_new_ones_are_refused() -
     let mut launcher = vec![
         "env".to_owned(),
         reserve,
-        "ROOST_CLUSTER__CLOCK_SETTLE=1s".to_owned(),
+        "ROOST_CLUSTER__CLOCK_SETTLE=1h".to_owned(),
     ];
     launcher.extend(clocks.launcher(1));
     hub.fleet.set_launcher(1, launcher);
     hub.fleet.start_all(1..=1).await?;
-    exceed_smallest_size(&hub).await?;
     hub.until_logged(1, "deleting the oldest events early")
         .await?;
 

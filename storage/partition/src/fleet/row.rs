@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use roost_model::event::SystemProperty;
 use roost_model::telemetry::{Fields, FleetValue, Measurement};
-use roost_model::{ModuleId, Record, SequenceNumber, Timestamp};
+use roost_model::{Generation, ModuleId, Record, SequenceNumber, Timestamp};
 use serde_json::Value as Json;
 
 /// Longer strings are shortened, and end in an ellipsis.
@@ -34,6 +34,7 @@ pub(super) struct Cell {
     pub(super) column: usize,
     sequence: SequenceNumber,
     pub(super) arrived_at: Timestamp,
+    pub(super) generation: Generation,
     /// That of the reading. The newest one wins, and then the last to arrive.
     time: Timestamp,
     pub(super) value: Json,
@@ -112,6 +113,7 @@ impl Row {
                 column,
                 sequence,
                 arrived_at: at,
+                generation: record.generation(),
                 time,
                 value,
                 module: sender.module.clone().filter(|_| !is_plain).map(Box::new),

@@ -11,6 +11,7 @@ use crate::change_feed::ChangeFeed;
 use crate::error::PartitionError;
 use crate::query::TwinRow;
 use crate::reader::Reader;
+use crate::table::identity::Creation;
 
 /// A scan is reused for this long for each 1,000 devices, so its share of a core does not grow with them. Until then,
 /// connection states and the times of last messages are not read again.
@@ -32,7 +33,7 @@ pub(super) struct Selection {
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) id: DeviceId,
-    pub(super) created_at: Timestamp,
+    pub(super) created: Creation,
     pub(super) last_message_at: Timestamp,
 }
 
@@ -106,7 +107,7 @@ impl Selection {
             !row.identity().is_module() && self.program.as_ref().is_none_or(|it| row.matches(it));
         is_selected.then(|| Member {
             id: row.identity().device.clone(),
-            created_at: row.created_at(),
+            created: row.creation(),
             last_message_at: row.last_message_at(),
         })
     }

@@ -13,6 +13,7 @@ use super::row::Row;
 use super::{QueryFailure, QueryPart, QuerySlice, RowSource};
 use crate::error::PartitionError;
 use crate::reader::{Reader, TargetPage};
+use crate::table::identity::Creation;
 use crate::table::{self, IDENTITY, TWIN};
 
 /// The maximum number of rows that one call of [`Reader::select_targets`] scans.
@@ -49,6 +50,13 @@ impl TwinRow<'_> {
         self.row
             .facts()
             .map_or(Timestamp::NEVER, |facts| facts.record.created_at)
+    }
+
+    pub(crate) fn creation(&self) -> Creation {
+        Creation {
+            generation: self.generation(),
+            at: self.created_at(),
+        }
     }
 
     /// Returns whether the identity is connected, and when that last changed.

@@ -2,12 +2,26 @@
 //!
 //! A row's *key suffix* is its key without the replica's prefix.
 
-use roost_model::{DeviceId, Identity, IdentityRecord, codec, identity_key};
+use roost_model::{DeviceId, Generation, Identity, IdentityRecord, Timestamp, codec, identity_key};
 
 use crate::error::PartitionError;
 
 /// Separates the device id from the module id in a module's key.
 const SEPARATOR: u8 = 0;
+
+/// When a device was created. Earlier messages with its id are from a device that was deleted.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Creation {
+    pub(crate) generation: Generation,
+    pub(crate) at: Timestamp,
+}
+
+impl Creation {
+    /// Returns whether a message with this sender's generation is later. The times do not suffice if the clock was set back.
+    pub(crate) fn precedes(self, generation: Generation, enqueued_at: Timestamp) -> bool {
+        enqueued_at >= self.at || generation >= self.generation
+    }
+}
 
 pub(crate) fn encode(record: &IdentityRecord) -> Vec<u8> {
     codec::encode(IdentityRecord::VERSION, record)

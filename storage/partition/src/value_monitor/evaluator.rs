@@ -139,7 +139,7 @@ impl Evaluator {
         }
         let arrival = Arrival {
             device: key,
-            generation: device.generation,
+            generation: device.created.generation,
             at,
         };
         let reading = self.messages.read(record, at);

@@ -42,6 +42,8 @@ pub(super) struct LastMessages {
     pub(super) has_binary: bool,
     /// The first names of sensors in `slots`.
     sensors: BTreeSet<String>,
+    /// If set, the items of other sources are ignored.
+    source: Option<u32>,
 }
 
 impl Evaluator {
@@ -57,11 +59,26 @@ impl Evaluator {
         until: Timestamp,
         expected: usize,
     ) -> Result<LastMessages, PartitionError> {
+        self.latest_of(id, None, set, until, expected)
+    }
+
+    /// Like [`Self::latest`], but for one [source](Verdict::source), if one is given.
+    pub(super) fn latest_of(
+        &mut self,
+        id: &DeviceId,
+        source: Option<u32>,
+        set: RuleSet,
+        until: Timestamp,
+        expected: usize,
+    ) -> Result<LastMessages, PartitionError> {
         let device = self.senders.device(identity::device_key(id))?;
         let reader = self.reader.clone();
         let (depth, window) = (reader.recent_depth(), reader.recent_window());
         let depth_for = |sensors: usize| depth + Measurement::MESSAGES_PER_SENSOR * sensors as u64;
-        let mut found = LastMessages::default();
+        let mut found = LastMessages {
+            source,
+            ..LastMessages::default()
+        };
         let mut undecided = set & device.rules;
         let mut needs_more = Ok(true);
         reader.search_messages(
@@ -110,10 +127,14 @@ impl Evaluator {
             let is_timed = conditions.has_times();
             let mut items = Vec::new();
             conditions.judge(&reading, twin, &mut |item, mut verdict| {
-                if verdict.true_branches != 0 {
-                    verdict.source = conditions.source(item, &verdict);
+                verdict.source = conditions.source(item, &verdict);
+                if verdict
+                    .source
+                    .zip(found.source)
+                    .is_none_or(|(one, other)| one == other)
+                {
+                    items.push((verdict, conditions.cause(item, twin)));
                 }
-                items.push((verdict, conditions.cause(item, twin)))
             });
             for (verdict, cause) in items.into_iter().rev() {
                 let own = verdict

@@ -156,7 +156,7 @@ impl Evaluator {
         now: Timestamp,
     ) -> Result<(), PartitionError> {
         let device = device_key(id);
-        let generation = self.senders.device(device)?.generation;
+        let generation = self.senders.device(device)?.created.generation;
         let hold_for = self.rules.all[rule].hold_for;
         for latest in self
             .latest(id, rule.into(), Timestamp::MAX, 0)?
@@ -205,15 +205,27 @@ impl Evaluator {
         );
         let is_changed = revision != rule.revision;
         let has_same_field = matches!(&record.cause, AlarmCause::SilentField { field, .. } if *field == rule.options.field);
-        let raising =
-            if rule.is_on_silence() && !(has_same_field && rule.conditions.reads_measurement()) {
-                None
-            } else {
-                self.raising_message(record, slot, latest, is_changed)?
-            };
-        if let Some((mut verdict, cause)) = raising {
+        let mut raising = Vec::new();
+        if !rule.is_on_silence() || has_same_field && rule.conditions.reads_measurement() {
+            raising.extend(self.raising_message(record, slot, None, latest, is_changed)?);
+            // The last message of one source says nothing about the others.
+            for source in record.details.sources().0.into_keys().map(Some) {
+                let mut own =
+                    self.latest_of(&record.device, source, slot.rule.into(), Timestamp::MAX, 0)?;
+                let latest = own.slots.remove(slot);
+                raising.extend(self.raising_message(record, slot, source, latest, is_changed)?);
+            }
+        }
+        // The stored sources have the branches of the former condition.
+        let mut sources = AlarmSources::default();
+        let mut branches = 0;
+        for (verdict, _) in &mut raising {
+            record_source(&mut sources, verdict, false);
+            branches |= verdict.true_branches;
+        }
+        if let Some((_, cause)) = raising.into_iter().next() {
             phase.progress = AlarmProgress {
-                branches: verdict.true_branches,
+                branches,
                 has_ended: false,
                 ..phase.progress
             };
@@ -225,9 +237,6 @@ impl Evaluator {
                 },
             );
             self.update(record, AlarmUpdate::Progress(phase.progress));
-            // The stored sources have the branches of the former condition.
-            let mut sources = AlarmSources::default();
-            record_source(&mut sources, &mut verdict, false);
             if sources != record.details.sources() {
                 self.update(record, AlarmUpdate::Sources(sources.clone()));
             }
@@ -260,6 +269,7 @@ impl Evaluator {
         &mut self,
         record: &AlarmRecord,
         slot: &Slot,
+        source: Option<u32>,
         latest: Option<Latest>,
         is_changed: bool,
     ) -> Result<Option<(Verdict, ValueCause)>, PartitionError> {
@@ -269,7 +279,13 @@ impl Evaluator {
         {
             return Ok(raising);
         }
-        let mut first = self.latest(&record.device, slot.rule.into(), record.message_at(), 1)?;
+        let mut first = self.latest_of(
+            &record.device,
+            source,
+            slot.rule.into(),
+            record.message_at(),
+            1,
+        )?;
         let Some((mut verdict, cause)) = first.slots.remove(slot).and_then(|it| it.raising) else {
             return Ok(raising);
         };
@@ -291,7 +307,7 @@ impl Evaluator {
         let newest = self.rules.all[index].revision;
         let device = self.senders.device(device_key(&record.device))?;
         let is_current = revision <= newest
-            && device.generation == record.generation
+            && device.created.generation == record.generation
             && device.is_target_of(index);
         Ok(is_current.then_some(index))
     }

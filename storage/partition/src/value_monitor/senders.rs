@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use roost_model::alarm::{Reading, ValueConditions};
 use roost_model::routing::twin_for_conditions;
-use roost_model::{Generation, Identity, Record, Timestamp, identity_key};
+use roost_model::{Identity, Record, Timestamp, identity_key};
 use serde_json::Value as Json;
 
 use super::rule_set::{RuleIndex, RuleSet};
@@ -13,7 +13,7 @@ use super::rules::{Rule, Rules};
 use crate::error::PartitionError;
 use crate::query::TwinRow;
 use crate::reader::Reader;
-use crate::table::identity;
+use crate::table::identity::{self, Creation};
 
 /// The approximate size at which the cache of twins is emptied.
 const MAX_CACHE_BYTES: usize = 32 << 20;
@@ -38,8 +38,7 @@ pub(super) struct Senders {
 /// A device. The default stands for one that is disabled or does not exist.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Device {
-    pub(super) generation: Generation,
-    created_at: Timestamp,
+    pub(super) created: Creation,
     /// The rules whose target condition it meets.
     pub(super) rules: RuleSet,
 }
@@ -49,8 +48,7 @@ impl Device {
         let matched = RuleIndex::enumerate(rules)
             .filter(|(_, rule)| rule.target.as_ref().is_none_or(|it| row.matches(it)));
         Self {
-            generation: row.generation(),
-            created_at: row.created_at(),
+            created: row.creation(),
             rules: matched.map(|(index, _)| index).collect(),
         }
     }
@@ -62,9 +60,9 @@ impl Device {
     /// Returns whether a message is from this device or one of its modules, not from a deleted one with the same id.
     pub(super) fn has_sent(self, record: &Record, enqueued_at: Timestamp) -> bool {
         if identity::is_device(record.identity_key()) {
-            record.generation() == self.generation
+            record.generation() == self.created.generation
         } else {
-            enqueued_at >= self.created_at
+            self.created.precedes(record.generation(), enqueued_at)
         }
     }
 }

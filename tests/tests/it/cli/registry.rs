@@ -183,7 +183,7 @@ async fn new_keys_for_a_stolen_device_remove_its_passwords() {
         piped("device password cli-plain").await;
         piped("device password cli-plain --key secondary").await;
         piped(&format!("device {change}")).await;
-        let login = owner(0)
+        let login: Value = owner(0)
             .call(Method::GET, "/devices/cli-plain/mqtt", None)
             .await
             .unwrap();

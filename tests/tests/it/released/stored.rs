@@ -90,7 +90,7 @@ async fn assert_upgrade_is_announced(hub: &ServiceClient, data: &Path) {
     ] {
         assert!(changes.contains(&format!("{subject}: ")), "{changes}");
     }
-    for change in ["routed by the routes", "has raised an alarm clears it"] {
+    for change in ["routed by the routes", "has raised a new alarm clears it"] {
         assert!(changes.contains(change), "{changes}");
     }
     let of_first_hub = changes

@@ -43,6 +43,15 @@ fn rows(table: &mut FleetTable, leader: &Leader, set: impl FnOnce(&mut FleetQuer
 }
 
 #[test]
+fn the_table_has_the_values_that_arrive_after_the_clock_is_set_back() {
+    let mut leader = Leader::new(&["a", "b", "b/m"]);
+    leader.replica.now.0 -= 600_000;
+    leader.send("a", 1);
+    leader.send("b/m", 2);
+    assert_eq!(rows(&mut FleetTable::default(), &leader, |_| ()), "a=1 b=2");
+}
+
+#[test]
 fn the_table_has_the_newest_value_of_each_device_however_many_events_follow_it() {
     let mut leader = Leader::new(&["a", "b", "c", "d", "e"]);
     leader.save(&spec(TOO_WARM, 0, ""));

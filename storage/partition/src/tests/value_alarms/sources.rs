@@ -83,6 +83,32 @@ fn another_module_ends_neither_a_timer_nor_a_hysteresis_but_can_reset_the_alarm(
 }
 
 #[test]
+fn a_changed_rule_judges_each_source_by_its_own_last_message() {
+    for (other, threshold, open) in [(4, 10, 1), (9, 10, 1), (4, 20, 0), (30, 20, 1)] {
+        let mut leader = start(&spec(TOO_WARM, 0, ""));
+        send(&mut leader, "a/m", json!({"t": 15}));
+        send(&mut leader, "a/n", json!({"t": other}));
+        leader.save(&spec(&format!("$body.t > {threshold}"), 0, ""));
+        leader.run();
+        assert_eq!(leader.open().len(), open, "{other} {threshold}");
+        assert_eq!(send(&mut leader, "a", json!({"t": 4})), open);
+        send(&mut leader, "a/m", json!({"t": 4}));
+        assert_eq!(send(&mut leader, "a/n", json!({"t": 4})), 0);
+    }
+}
+
+#[test]
+fn a_module_that_was_created_while_the_clock_was_ahead_raises_alarms() {
+    let mut leader = start(&spec(TOO_WARM, 0, ""));
+    leader.replica.now.0 += YEAR;
+    leader.replica.create("b");
+    leader.replica.create("b/m");
+    leader.replica.now.0 -= YEAR;
+    leader.begin_term();
+    assert_eq!(send(&mut leader, "b/m", json!({"t": 15})), 1);
+}
+
+#[test]
 fn a_repeated_reading_is_skipped_and_a_late_one_is_judged() {
     let mut rule = spec("field('[*].t') > 8", 0, "");
     rule.options.time_from = "field('[*].at')".to_owned();

@@ -72,7 +72,7 @@ pub(super) fn changes(hub: &Edge) -> Result<Vec<UpgradeChange>, ApiError> {
         add(
             rule.trigger().is_some() && options.per.is_empty() && !is_on_measurement,
             &subject,
-            "only the topic, module or component that has raised an alarm clears it, unless clearWhen names another",
+            "only the topic, module or component that has raised a new alarm clears it, unless clearWhen names another",
         );
         add(
             rule.trigger().is_some() && (is_on_measurement || !options.time_from.is_empty()),
