@@ -68,7 +68,8 @@ def check_unreliable_store(cluster, kind, target, issue_key):
     name = kind.__name__.lower()
     hub = new_hub(cluster, name)
     # With these limits, a part has 8 MiB. The file does not compress, so the base has two.
-    hub.run("hub", "set", "files.max_total_size=1GiB", "files.max_file_size=1GiB", *options_of(hub))
+    limits = ["files.max_total_size=1GiB", "files.max_file_size=1GiB", "retention.partition_size=1GiB"]
+    hub.run("hub", "set", *limits, "--yes", *options_of(hub))
     content = hub.folder / f"{name}.bin"
     content.write_bytes(random.Random(1).randbytes(9 << 20))
     hub.run("files", "put", content, "--as", "sender/large.bin", *options_of(hub))

@@ -10,7 +10,7 @@ import shutil
 import subprocess
 import sys
 
-from plain.harness import equal
+from plain.harness import equal, until
 from standby.sites import HUB, two_sites
 
 
@@ -18,7 +18,7 @@ def data_folders(site):
     return [site.folder / f"node-{node + 1}" for node in range(len(site.nodes))]
 
 
-def while_stopped(site, change):
+def while_stopped(site, change, is_cut_off=False):
     """Calls `change` with the data folder of each node, and with a path for a copy of it."""
     nodes = range(len(site.nodes))
     for node in nodes:
@@ -27,6 +27,8 @@ def while_stopped(site, change):
         change(folder, folder.with_suffix(".image"))
     for node in nodes:
         site.start(node)
+    if is_cut_off:
+        until("the confirmation", lambda: site.command("standby", "confirm", "--yes").returncode == 0)
     site.run("cluster", "status", "--wait")
 
 
@@ -74,7 +76,7 @@ def main():
 
         print("a rollback does, even if the new log is longer")
         with pair.link_cut():
-            while_stopped(home, roll_back)
+            while_stopped(home, roll_back, is_cut_off=True)
             for number in range(300):
                 home.rest("PUT", f"/devices/kept-{number}", {"deviceId": f"kept-{number}"})
         wait_for_obstacle(away, "rolled back")

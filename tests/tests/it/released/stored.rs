@@ -199,6 +199,10 @@ pub(super) fn compare(location: &str, recorded: &Value, current: &Value, lost: &
         (recorded, current) if recorded == current => {}
         // Earlier releases showed a job with a later start as queued.
         (recorded, current) if recorded == "queued" && current == "scheduled" => {}
+        // The former default size counts as unset.
+        (recorded, current)
+            if location.ends_with("/partition_size") && recorded == "4 GiB" && current == "0 B" => {
+        }
         // Defaults that the hub never changed may rise.
         (recorded, current)
             if RAISED_DEFAULTS.iter().any(|name| location.ends_with(name))
