@@ -137,7 +137,7 @@ def standby_first(upgrade, home, away):
         for site, node in itertools.product((away, home), NODES):
             upgrade.restart(site, node)
             upgrade.fail_over_and_back()
-        assert "roost standby confirm" in away.as_owner("cluster", "upgrade", "--dry-run")
+        assert "roost standby confirm" in away.run("cluster", "upgrade", "--dry-run")
         upgrade.finish(away)
         upgrade.expect_refusal("lower level")
         upgrade.wait_for_replay()
