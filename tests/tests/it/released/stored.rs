@@ -90,9 +90,10 @@ async fn assert_upgrade_is_announced(hub: &ServiceClient, data: &Path) {
     ] {
         assert!(changes.contains(&format!("{subject}: ")), "{changes}");
     }
-    for change in ["routed by the routes", "has raised a new alarm clears it"] {
-        assert!(changes.contains(change), "{changes}");
-    }
+    assert!(changes.contains("routed by the routes"), "{changes}");
+    let rules = String::from_utf8(roost(data, "alarm rule list")).unwrap();
+    let names_rule = changes.contains("alarm rule too-warm: only the topic");
+    assert_eq!(names_rule, rules.contains("too-warm"), "{changes}");
     let of_first_hub = changes
         .lines()
         .skip(1)
