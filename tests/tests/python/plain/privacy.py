@@ -62,7 +62,7 @@ def a_shelly_answers_back_ends_but_calls_no_device(hub):
         assert request in list(until_will)
         # A repeated subscription asks for the retained message.
         target.subscribe(topic)
-        target.expect(topic, "kept")
+        target.expect(topic, "kept", retain=True)
         for allowed in (panel, app):
             allowed.publish(topic, "allowed")
             target.expect(topic, "allowed")
