@@ -12,6 +12,7 @@ mod endpoints;
 mod further_hub;
 mod history;
 mod kafka;
+mod readings;
 mod refusals;
 mod retention;
 mod sizes;
