@@ -88,15 +88,17 @@ class Sources:
         return [file for file in self.files if file.suffix == ".md"]
 
     def table_of_contents(self) -> str:
-        """Each section of the index is a part, and each row a chapter. Pages without a row come last."""
+        """Each section of the index is a part, and each page in its table a chapter. Other pages come last."""
         lines = [f"[Contents]({site_path(INDEX)})"]
         unlisted = set(self.pages()) - {INDEX}
-        for line in INDEX.read_text("utf-8").splitlines():
-            if line.startswith("## "):
-                lines.append(f"\n{line[1:]}\n")
-            elif (row := re.match(r"\| \[(.+?)\]\(([^)#]+)", line)) and (page := resolve(INDEX, row[2])) in unlisted:
-                unlisted.remove(page)
-                lines.append(f"- [{row[1]}]({site_path(page)})")
+        sections = INDEX.read_text("utf-8").split("\n## ")[1:]
+        for heading, *body in map(str.splitlines, sections):
+            lines.append(f"\n# {heading}\n")
+            rows = "".join(line for line in body if line.startswith("|"))
+            for title, path in re.findall(r"\[(.+?)\]\(([^)#]+)", rows):
+                if (page := resolve(INDEX, path)) in unlisted:
+                    unlisted.remove(page)
+                    lines.append(f"- [{title}]({site_path(page)})")
         lines.append("\n# Other pages\n")
         for page in sorted(unlisted, key=lambda page: (len(page.parts), page)):
             title = page.read_text("utf-8").partition("\n")[0].lstrip("# ")
