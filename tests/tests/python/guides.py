@@ -57,6 +57,15 @@ EXPECTED = {
         "fleet --measurement": Expect("21.5 °C.*13.3 °C.*ice.*meat", repeat=True),
         "alarm list": Expect(r"(?=.*\bice\b).*-6.5", repeat=True),
         "roost telemetry": Expect("shop-gateway,meat,.*,-19"),
+        "--add": Expect("probe2 as bottom.*12.9 °C"),
+    },
+    "reports": {
+        "measurement set": Expect(r"readings\[\*\]\.kwh +2\b"),
+        "--by device": Expect("(?=.*submeter-2).*unreadable messages.*submeter-3"),
+        "decoder set": Expect("decodes 1 of 1"),
+        "--csv|/readings": Expect(r"2026-02-01T00:00:00\+01:00,north,2703\.5,2,0,true"),
+        "--by site": Expect(r"2026-03-01T00:00:00\+01:00 +south +442\.1 +1 +0 +yes"),
+        "--device submeter-3": Expect(r"2026-03-30T00:00:00\+02:00 +45360\.6 +47\.6"),
     },
     "fleet": {
         "--sort": Expect(r"room-3.*23\.5.*room-2.*room-1"),
