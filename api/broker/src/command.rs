@@ -2,6 +2,7 @@
 
 mod enqueue;
 mod inbox;
+mod purge;
 mod tag;
 
 use roost_actors::HubClient;
@@ -11,6 +12,8 @@ use roost_model::{ErrorCode, Event, Identity};
 
 pub(crate) use self::enqueue::enqueue_commands;
 pub(crate) use self::inbox::{Command, Commands, MAX_HELD};
+pub(crate) use self::purge::last_purge;
+pub use self::purge::record_purge;
 pub(crate) use self::tag::{Tag, WILL_TAG};
 use crate::filter::{check_topic, excerpt};
 use crate::hub::Settings;

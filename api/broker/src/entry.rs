@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 use roost_actors::HubClient;
 use roost_edge::Refusal;
 use roost_model::kv::{Entry, ForkPoint, Key, Keyspace, Transaction};
-use roost_model::{ETag, ErrorCode, Identity, PartitionId, codec};
+use roost_model::{DeviceId, ETag, ErrorCode, Identity, PartitionId, Timestamp, codec};
 
 /// The format version of the values that this crate stores, unless a type defines its own version.
 const VERSION: u8 = 1;
@@ -41,8 +41,14 @@ impl StoredEntry {
             .module
             .as_ref()
             .map_or("", |module| module.as_str());
-        let key = Key::of_device(Keyspace::KeptSession, &identity.device, module.as_bytes());
-        Self::partitioned_by(client, identity.device.as_str(), key)
+        Self::among_sessions(client, &identity.device, module.as_bytes())
+    }
+
+    /// Returns an entry among a device's sessions. A `suffix` that begins with NUL, which no module id contains, is
+    /// never that of a session.
+    pub(crate) fn among_sessions(client: &HubClient, device: &DeviceId, suffix: &[u8]) -> Self {
+        let key = Key::of_device(Keyspace::KeptSession, device, suffix);
+        Self::partitioned_by(client, device.as_str(), key)
     }
 
     /// Returns the entry with the [`ForkPoint`] of the partition that assigns the identity's connection epochs.
@@ -72,6 +78,11 @@ impl StoredEntry {
             Ok((after.map(|value| encode(&value)), result))
         });
         Ok(updated.await?.1)
+    }
+
+    /// Replaces the value with the current time.
+    pub(crate) async fn record_now(&self) -> Result<(), Refusal> {
+        Box::pin(self.update(|_: Option<Timestamp>| Ok((Some(self.client.now()), ())))).await
     }
 
     /// Like [`Self::update`], for encoded values. Also returns the entry's version.

@@ -53,7 +53,7 @@ mod unread;
 mod user_name;
 
 pub use self::broker::Broker;
-pub use self::command::check_command;
+pub use self::command::{check_command, record_purge};
 pub use self::connection::{AckKind, UnexpectedAck};
 pub use self::connection::{
     Acknowledgement, ConnectRequest, Connection, Handshake, Outgoing, Receipt, Transport, Will,

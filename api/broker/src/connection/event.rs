@@ -35,7 +35,9 @@ impl Connection {
             .backlog
             .as_ref()
             .filter(|backlog| backlog.contains(message));
+        let has_no_copy = tag.is_some() && command.is_none();
         if comes_from_queue
+            || (has_no_copy && backlog.is_some_and(|backlog| backlog.precedes_purge(message)))
             || backlog.is_some_and(|backlog| !backlog.allows(message))
             || self.withholds(&message.sender, &publish.topic, &message.tags)
         {

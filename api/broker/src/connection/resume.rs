@@ -9,6 +9,7 @@ use roost_model::plain::EventSelection;
 
 use super::Connection;
 use super::replay::Replay;
+use crate::command::last_purge;
 use crate::filter::Filter;
 use crate::grant;
 use crate::kept::{self, KeptRights, StoredSession};
@@ -22,6 +23,8 @@ pub(super) struct Backlog {
     pub(super) ends: Cursors,
     /// The sequence numbers of the backlog's commands that were still in the device's queue.
     commands: BTreeSet<u64>,
+    /// When the device's queue was last purged.
+    purged_at: Option<Timestamp>,
     /// The session's earlier rights, each with the time at which they were replaced, oldest first.
     pub(super) rights: Vec<(KeptRights, Timestamp)>,
 }
@@ -34,6 +37,11 @@ impl Backlog {
     /// Returns whether the copy of a command was still queued.
     pub(super) fn queues(&self, command: u64) -> bool {
         self.commands.contains(&command)
+    }
+
+    /// Returns whether the device's queue was purged after a message was published.
+    pub(super) fn precedes_purge(&self, message: &Message) -> bool {
+        self.purged_at.is_some_and(|at| message.enqueued_at <= at)
     }
 
     /// Returns whether the session was allowed to receive a message when it was published.
@@ -100,10 +108,16 @@ impl Connection {
         } else {
             BTreeSet::new()
         };
+        let purged_at = if self.merges_commands() {
+            Box::pin(last_purge(self.hub.edge.client(), self.identity())).await?
+        } else {
+            None
+        };
         if self.subscriber.is_some() {
             self.backlog = Some(Box::new(Backlog {
                 ends,
                 commands,
+                purged_at,
                 rights: progress.earlier_rights,
             }));
         }

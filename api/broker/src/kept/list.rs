@@ -9,7 +9,6 @@ use roost_model::kv::{Key, Keyspace};
 use roost_model::{DeviceId, Identity};
 
 use super::stored::StoredSession;
-use crate::grant::GRANTED_SUFFIX;
 
 /// Maximum number of sessions to list, counted separately for live and stored sessions.
 const MAX_SESSIONS: usize = 100;
@@ -85,7 +84,8 @@ async fn kept_sessions(edge: &Edge, device: &DeviceId) -> Result<Vec<SessionSumm
         after = Some(last.key.bytes.clone());
         for entry in page {
             let module = entry.key.bytes.get(prefix.len()..).unwrap_or_default();
-            if module == GRANTED_SUFFIX {
+            // Timestamps are stored among the sessions.
+            if module.starts_with(b"\0") {
                 continue;
             }
             remaining = remaining.saturating_sub(1);

@@ -14,6 +14,7 @@ const MAX_PAGE_MESSAGES: u64 = 100;
 pub(crate) async fn purge(call: Call) -> HandlerResult {
     let device = call.device()?;
     let purged = call.hub().purge(&device).await?;
+    Box::pin(roost_broker::record_purge(call.hub(), &device)).await?;
     respond::document(&PurgeDocument::new(&device, purged))
 }
 

@@ -74,6 +74,17 @@ def a_command_that_cannot_wait_is_a_dead_letter(hub):
     hub.trouble(name, "cannot queue")
 
 
+def a_purge_also_removes_the_commands_past_a_full_queue(hub):
+    name = hub.queue_device("purged")
+    Wire(hub, name, version=3, session=name).subscribe("purged/set", "group/purged").close()
+    app = Wire(hub, hub.device("purged-app", "backend"))
+    app.publish("group/purged", "no command")
+    app.publish_all("purged/set", ["old"] * 55)
+    hub.run("c2d", "purge", name, "--yes")
+    app.publish_all("purged/set", [*range(55), "end"])
+    equal(Wire(hub, name, version=3, session=name).payloads_before("end"), ["no command", *map(str, range(55))])
+
+
 def a_profile_can_acknowledge_and_drop_a_denied_publish(hub):
     hub.profile("lenient", publish=["lenient/allowed"], onDenied="drop")
     reader = Wire(hub, hub.device("lenient-app", "backend")).subscribe("lenient/#")
@@ -109,5 +120,6 @@ STORIES = [
     *PORTABLE,
     a_friendly_name_may_be_the_id_of_an_unrelated_device,
     a_command_that_cannot_wait_is_a_dead_letter,
+    a_purge_also_removes_the_commands_past_a_full_queue,
     a_profile_can_acknowledge_and_drop_a_denied_publish,
 ]
