@@ -101,10 +101,11 @@ impl Settings {
         self,
         to: &Destination,
         dialer: &Dialer,
+        hub_client: Option<HubClient>,
     ) -> Result<Box<dyn Sink>, SinkError> {
         let clients = self.clients(dialer)?;
         let settings = Arc::new(self);
-        let silences = settings.silences(&clients, &to.hub);
+        let silences = settings.silences(&clients, &to.hub, hub_client.as_ref());
         let instances = (settings.urls.iter().zip(clients))
             .map(|(url, client)| Instance::start(Arc::clone(&settings), client, url.clone()));
         Ok(Box::new(Alertmanager {
@@ -154,7 +155,7 @@ impl Settings {
         for failure in failures {
             report.warn(Step::Right, failure.reason, &["url"]);
         }
-        let mut silences = Arc::new(self).silences(&clients, hub);
+        let mut silences = Arc::new(self).silences(&clients, hub, client.as_ref());
         silences.retain(|it| accepting.contains(&it.url));
         let (mutes, now) = client
             .map(|client| (client.alarm_mutes(), client.now()))
@@ -166,13 +167,20 @@ impl Settings {
         Ok(())
     }
 
-    fn silences(self: &Arc<Self>, clients: &[Client], hub: &HubName) -> Vec<Silences> {
+    fn silences(
+        self: &Arc<Self>,
+        clients: &[Client],
+        hub: &HubName,
+        hub_client: Option<&HubClient>,
+    ) -> Vec<Silences> {
+        let lineage = hub_client.and_then(|client| client.context.hub.lineage());
         let instances = self.urls.iter().cloned().zip(clients.iter().cloned());
         Vec::from_iter(instances.map(|(url, client)| Silences {
             settings: Arc::clone(self),
             client,
             url,
             hub: hub.clone(),
+            lineage: lineage.clone(),
         }))
     }
 

@@ -138,7 +138,7 @@ impl Sinks {
         let hub = self.hub_of(destination);
         let opening: BoxFuture<'_, _> = match settings {
             Settings::Webhook(settings) => return settings.connect(destination, dialer),
-            Settings::Alertmanager(settings) => return settings.connect(destination, dialer),
+            Settings::Alertmanager(settings) => return settings.connect(destination, dialer, hub),
             Settings::Influxdb(settings) => return settings.connect(dialer),
             Settings::Kafka(settings) => Box::pin(settings.connect(destination, dialer)),
             Settings::Files(settings) => {

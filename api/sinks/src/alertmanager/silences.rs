@@ -2,6 +2,9 @@
 //!
 //! An alert that already fires must go on being sent, or Alertmanager would report it as resolved. Only a silence stops its
 //! reminders. The instances of a cluster share their silences, so a mute can get one from each; all of them are expired.
+//!
+//! Hubs may share a name, so a silence's comment begins with the id of its hub. `createdBy` has only the name, by which
+//! a node of release 0.7 finds the silences.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,6 +14,7 @@ use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, RequestBuilder};
 use roost_actors::sink::MuteSource;
 use roost_model::alarm::{AlarmMute, AlarmMutes};
+use roost_model::lineage::HubLineage;
 use roost_model::{HubName, Timestamp};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -33,7 +37,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Alertmanager lists expired silences too, for five days by default.
 const MAX_LIST_BYTES: usize = 32 << 20;
 
-/// Mutes by the comments of their silences.
+/// Mutes by the comments of their silences, without the hub's id.
 type Mutes = BTreeMap<String, AlarmMute>;
 
 pub(super) struct Silences {
@@ -42,6 +46,7 @@ pub(super) struct Silences {
     /// The URL for alerts.
     pub(super) url: Url,
     pub(super) hub: HubName,
+    pub(super) lineage: Option<HubLineage>,
 }
 
 #[derive(Deserialize)]
@@ -137,7 +142,7 @@ impl Silences {
             "startsAt": mute.author.at.saturating_sub(CLOCK_MARGIN).to_iso(),
             "endsAt": until.to_iso(),
             "createdBy": self.hub.as_str(),
-            "comment": comment,
+            "comment": with_owner(comment, self.lineage.as_ref()),
         });
         let request = self
             .client
@@ -146,7 +151,7 @@ impl Silences {
         self.send(request.body(silence.to_string())).await.map(drop)
     }
 
-    /// Returns the hub's own silences that have not expired.
+    /// Returns the hub's own silences that have not expired, without the hub's id in their comments.
     async fn list(&self) -> Result<Vec<Silence>, String> {
         let mut url = self.url_of(&["silences"]);
         url.query_pairs_mut()
@@ -155,7 +160,11 @@ impl Silences {
         let mut all: Vec<Silence> =
             serde_json::from_slice(&body).map_err(|_| "the response is not a list of silences")?;
         all.retain(|it| it.created_by == self.hub.as_str() && it.status["state"] != "expired");
-        Ok(all)
+        let own = all.into_iter().filter_map(|silence| {
+            let comment = own_comment(&silence.comment, self.lineage.as_ref())?.to_owned();
+            Some(Silence { comment, ..silence })
+        });
+        Ok(own.collect())
     }
 
     fn matchers(&self, mute: &AlarmMute) -> Vec<Value> {
@@ -216,4 +225,54 @@ fn comment(id: u64, mute: &AlarmMute) -> String {
     format!("Mute {id} of {}. {}", mute.author.at.to_iso(), mute.note)
         .trim_end()
         .to_owned()
+}
+
+fn with_owner(comment: &str, lineage: Option<&HubLineage>) -> String {
+    match lineage {
+        Some(lineage) => format!("Hub {}: {comment}", lineage.id()),
+        None => comment.to_owned(),
+    }
+}
+
+/// The inverse of [`with_owner`]. Returns `None` for the silence of another hub.
+///
+/// A hub also owns the silences of those that it was restored from, and those of release 0.7, which have no id. Otherwise
+/// they would hide alarms after their mutes have ended.
+fn own_comment<'c>(comment: &'c str, lineage: Option<&HubLineage>) -> Option<&'c str> {
+    let Some(tagged) = comment.strip_prefix("Hub ") else {
+        return Some(comment);
+    };
+    let (owner, rest) = tagged.split_once(": ")?;
+    let is_own = lineage?.ids().any(|id| id.to_string() == owner);
+    is_own.then_some(rest)
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::HubId;
+    use roost_model::lineage::GlobalHubId;
+
+    use super::*;
+
+    #[test]
+    fn a_hub_owns_its_silences_those_of_its_ancestors_and_those_without_an_id() {
+        let id = |cluster| GlobalHubId {
+            cluster,
+            hub: HubId(0),
+        };
+        let (hub, namesake) = (HubLineage::root(id(1)), HubLineage::root(id(2)));
+        let restored = hub.child(id(3));
+        let comment = "Mute 1 of 2026-01-01T00:00:00Z. Hub a: b";
+        for (creator, reader, is_own) in [
+            (Some(&hub), &hub, true),
+            (Some(&hub), &restored, true),
+            (None, &hub, true),
+            (Some(&namesake), &hub, false),
+            (Some(&restored), &hub, false),
+        ] {
+            let written = with_owner(comment, creator);
+            let read = own_comment(&written, Some(reader));
+            assert_eq!(read, is_own.then_some(comment), "{written}");
+        }
+    }
 }
