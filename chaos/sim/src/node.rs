@@ -3,6 +3,8 @@
 //! A node that crashes loses its runtime, and with it every task at whatever point it was; its files are copied to a
 //! new folder, minus the data that the crash loses, and the next process starts from that copy.
 
+mod launch;
+
 use std::fmt;
 use std::fs;
 use std::path::PathBuf;
@@ -10,17 +12,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use roost_actors::sink::Connector;
-use roost_actors::{ActorSystem, FileStorage, Hubs, Timings};
-use roost_cluster::{
-    Cluster, ClusterSettings, HubDefinition, LaunchOptions, PartitionHandle, Storage,
-    StorageConfig, Zone, blocking,
-};
-use roost_edge::Edge;
+use roost_cluster::{PartitionHandle, Storage, StorageConfig, blocking};
 use roost_engine::LogDrive;
-use roost_model::{HubId, HubName, Level, NodeId};
+use roost_model::{HubId, Level, NodeId};
 use tokio::runtime::{Builder, Runtime};
 
+pub(super) use self::launch::{NodePlan, Services};
 use super::clock::NodeClock;
 use super::disk::{Disk, Loss};
 use super::history::{Call, History, Open, Outcome, Value};
@@ -62,28 +59,6 @@ pub(super) enum PauseKind {
     Machine,
     /// A virtual machine was paused: it resumes with its clocks behind.
     VirtualMachine,
-}
-
-/// A node's configuration.
-#[derive(Debug, Clone)]
-pub(super) struct NodePlan {
-    pub config: ClusterSettings,
-    pub zone: Option<Zone>,
-    pub definition: HubDefinition,
-    pub hub: HubName,
-    pub timings: Timings,
-    /// Opens the endpoints of routes.
-    pub connector: Option<Arc<dyn Connector>>,
-}
-
-/// The interfaces that a running node offers to its clients. Cheap to clone.
-#[derive(Debug, Clone)]
-pub(super) struct Services {
-    pub node: NodeId,
-    pub hubs: Hubs,
-    /// The first hub, unless [`SimNode::services_of`] has chosen another one.
-    pub system: ActorSystem,
-    pub edge: Edge,
 }
 
 /// The state of a node's process, from start to exit.
@@ -230,7 +205,7 @@ impl SimNode {
             .build()?;
         let services = Arc::new(OnceLock::new());
         let start_error = Arc::new(OnceLock::new());
-        let starting = start(
+        let starting = launch::start(
             self.plan.clone(),
             (storage.clone(), self.folder.join(FILES)),
             self.network.clone(),
@@ -455,47 +430,4 @@ impl fmt::Debug for SimNode {
             .field("still", &self.pause)
             .finish_non_exhaustive()
     }
-}
-
-async fn start(
-    plan: NodePlan,
-    (storage, dir): (Storage, PathBuf),
-    network: SimNetwork,
-    clock: NodeClock,
-    services: Arc<OnceLock<Services>>,
-) -> anyhow::Result<()> {
-    let node = plan.config.me();
-    let transport = Arc::new(network.bind(node));
-    let clock = Arc::new(clock);
-    // Nodes report the host's free space. With a reserve, placement would depend on how full the host's disk is.
-    let launch = LaunchOptions::default()
-        .zone(plan.zone)
-        .placement_reserve_bytes(Some(0));
-    let (config, definition) = (plan.config, plan.definition);
-    let cluster = Cluster::launch(storage, config, transport, clock, definition, launch).await?;
-    let options = roost_files::Options {
-        min_free_bytes: 0,
-        run_blocking: |operation| Box::pin(blocking::run(operation)),
-        sync: false,
-        ..Default::default()
-    };
-    let files = Some(FileStorage { dir, options });
-    let hubs = Hubs::start(
-        cluster,
-        plan.timings,
-        plan.connector,
-        files,
-        Some(roost_broker::find_unread),
-    );
-    let system = hubs.first();
-    let edge = Edge::for_hubs(&hubs, plan.hub);
-    let offered = Services {
-        node,
-        hubs,
-        system,
-        edge,
-    };
-    // This is the only writer, so `set` cannot fail.
-    let _ = services.set(offered);
-    Ok(())
 }
