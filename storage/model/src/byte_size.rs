@@ -5,8 +5,9 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// A number of bytes. Text form: an integer with an optional unit, `B`, `KiB`, `MiB`, `GiB`, `TiB`
-/// (powers of 1024) or `KB`, `MB`, `GB`, `TB` (powers of 1000); in TOML and JSON a plain integer is bytes.
+/// A number of bytes. Text form: a number with an optional unit, `B`, `KiB`, `MiB`, `GiB`, `TiB`
+/// (powers of 1024) or `KB`, `MB`, `GB`, `TB` (powers of 1000); in TOML and JSON a plain integer is bytes. A fraction of
+/// a larger unit is rounded up to whole bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, bincode::Encode, bincode::Decode)]
 pub struct ByteSize(u64);
 
@@ -53,10 +54,13 @@ impl FromStr for ByteSize {
         let invalid = || InvalidByteSize(text.to_owned());
         let trimmed = text.trim();
         let digits = trimmed
-            .find(|c: char| !c.is_ascii_digit())
+            .find(|c: char| !c.is_ascii_digit() && c != '.')
             .unwrap_or(trimmed.len());
         let (number, unit) = trimmed.split_at(digits);
-        let number: u64 = number.parse().map_err(|_| invalid())?;
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        let scaled: u64 = [whole, fraction].concat().parse().map_err(|_| invalid())?;
+        let scale = u32::try_from(fraction.len()).ok();
+        let scale = scale.and_then(|places| 10_u128.checked_pow(places));
         let unit = unit.trim();
         let factor = if unit.is_empty() || unit.eq_ignore_ascii_case("B") {
             1
@@ -68,7 +72,11 @@ impl FromStr for ByteSize {
                 .map(|(_, factor)| *factor)
                 .ok_or_else(invalid)?
         };
-        number.checked_mul(factor).map(Self).ok_or_else(invalid)
+        if factor == 1 && !fraction.is_empty() {
+            return Err(invalid());
+        }
+        let bytes = (u128::from(scaled) * u128::from(factor)).div_ceil(scale.ok_or_else(invalid)?);
+        u64::try_from(bytes).map(Self).map_err(|_| invalid())
     }
 }
 
@@ -132,6 +140,9 @@ mod tests {
             ("64 mib", 64 << 20),
             (" 2 GB ", 2_000_000_000),
             ("3 TiB", 3 << 40),
+            ("1.5 GiB", 3 << 29),
+            ("1.1 KB", 1100),
+            ("0.0001 KiB", 1),
         ] {
             assert_eq!(text.parse::<ByteSize>(), Ok(ByteSize(bytes)), "{text}");
         }
@@ -143,7 +154,9 @@ mod tests {
             "",
             "MiB",
             "-1",
-            "1.5 GiB",
+            "1.5",
+            "1,5 GiB",
+            "1.2.3 GiB",
             "1 parsec",
             "18446744073709551616",
             "99999999 TiB",
