@@ -3,6 +3,7 @@
 use roost_actors::client::ExportedIdentity;
 use roost_model::Twin;
 use roost_model::plain::{Login, PasswordHash};
+use roost_model::routing::Secret;
 use roost_model::twin::SectionJson;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
@@ -66,6 +67,10 @@ pub(crate) struct LoginLine {
     pub(super) primary_password_hash: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) secondary_password_hash: Option<String>,
+    /// In an import, in place of `primaryPasswordHash`: the password itself. Only its hash is stored.
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) primary_password: Option<Secret>,
 }
 
 /// Leaves the hashes out.
@@ -152,6 +157,7 @@ impl ExportLine {
                 profile: login.profile,
                 primary_password_hash: hash(login.primary),
                 secondary_password_hash: hash(login.secondary),
+                primary_password: None,
             }),
         }
     }

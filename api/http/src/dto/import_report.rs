@@ -62,7 +62,7 @@ pub(crate) enum ImportReport {
         /// Errors that were not reported because the client did not read them in time.
         unlisted_errors: u64,
         /// Devices and modules that got generated keys because their lines had none. The keys must still be installed
-        /// on them.
+        /// on them. Devices whose lines have a profile for plain MQTT are not counted.
         new_keys: u64,
         /// Devices and modules that lines have deleted so far; absent if none.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -76,7 +76,7 @@ pub(crate) enum ImportReport {
         /// With `mergeTags`: the tags that differ from existing ones only by case.
         #[serde(skip_serializing_if = "Option::is_none")]
         tag_warnings: Option<Vec<String>>,
-        /// Duplicate ids, and rows that look like totals; absent if none.
+        /// Duplicate ids, rows that look like totals, and ambiguous numbers; absent if none.
         #[serde(skip_serializing_if = "Option::is_none")]
         warnings: Option<Vec<String>>,
         /// Only in a dry run.

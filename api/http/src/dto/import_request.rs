@@ -6,6 +6,7 @@ use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, IdentityDraft, TwinDraft};
 use roost_broker::LoginChange;
 use roost_model::plain::PasswordHash;
+use roost_model::routing::Secret;
 use roost_model::twin::Object;
 use roost_model::{DeviceId, Generation, Identity, Limits, ModuleId, Precondition};
 use serde::Deserialize;
@@ -139,6 +140,11 @@ impl ImportRequest {
         }
     }
 
+    /// Returns the MQTT password that the line has in place of a hash.
+    pub(crate) fn password(&self) -> Option<Secret> {
+        self.mqtt.as_ref()?.primary_password.clone()
+    }
+
     /// Removes and parses the MQTT login, which is stored separately from the operation.
     pub(crate) fn take_login(&mut self) -> Result<Option<LoginChange>, ApiError> {
         let Some(login) = self.mqtt.take() else {
@@ -147,6 +153,11 @@ impl ImportRequest {
         if self.is_module() {
             return Err(ApiError::invalid(
                 "mqtt is a field of devices, not of modules",
+            ));
+        }
+        if login.primary_password.is_some() && login.primary_password_hash.is_some() {
+            return Err(ApiError::invalid(
+                "give either mqtt.primaryPassword or mqtt.primaryPasswordHash",
             ));
         }
         let hash = |field: &str, text: Option<String>| {

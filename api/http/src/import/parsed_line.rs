@@ -2,18 +2,20 @@
 
 use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, HubClient, OmittedFields};
-use roost_broker::LoginChange;
+use roost_broker::{LoginChange, hash_password};
 use roost_model::plain::Login;
+use roost_model::routing::Secret;
 use roost_model::throttle::OperationClass;
 use roost_model::twin::{SectionChange, check_object_count};
-use roost_model::{Generation, Identity, IdentityRecord, Limits, Status};
+use roost_model::{Action, Generation, Identity, IdentityRecord, Limits, Status};
 
 use super::authentication::{change_thumbprints, check_has_keys};
 use super::reader;
+use crate::call::Caller;
 use crate::dto::{ImportRequest, ThumbprintChange, UncheckedIds};
 use crate::error::ApiError;
-use crate::json;
 use crate::rights::check_twin;
+use crate::{json, offload};
 
 /// A line's registry operation, and the MQTT login to store after it.
 #[derive(Debug)]
@@ -22,6 +24,8 @@ pub(crate) struct ParsedLine {
     /// The fields that an existing identity keeps.
     pub(crate) omitted: OmittedFields,
     pub(super) login: Option<LoginChange>,
+    /// The primary password, until its hash is in `login`.
+    password: Option<Secret>,
     has_chosen_type: bool,
     thumbprint_change: Option<ThumbprintChange>,
     /// An error only if the import keeps generations: all others ignore the field.
@@ -58,6 +62,47 @@ impl ParsedLine {
         matches!(&self.operation, BulkOperation::Put { draft, .. } if draft.authentication.is_some())
     }
 
+    /// Returns whether the line gives its device a profile for plain MQTT.
+    pub(super) fn has_profile(&self) -> bool {
+        self.login
+            .as_ref()
+            .is_some_and(|login| login.profile.is_some())
+    }
+
+    /// Replaces the password with its hash. With `reuses_hash`, that is the stored hash if the device already has this
+    /// password, so that a repeated import changes nothing.
+    async fn resolve_password(
+        &mut self,
+        hub: &HubClient,
+        reuses_hash: bool,
+    ) -> Result<(), ApiError> {
+        let (Some(password), Some(change)) = (self.password.take(), &mut self.login) else {
+            return Ok(());
+        };
+        let mut stored = None;
+        if reuses_hash
+            && let Ok(view) = Box::pin(hub.login(&self.operation.identity().device)).await
+        {
+            stored = view.login;
+        }
+        let hash = offload::always(move || {
+            let password = password.expose();
+            // Argon2id is left out, because nothing would limit its memory here.
+            let known = stored
+                .iter()
+                .flat_map(|login| login.passwords())
+                .find(|hash| {
+                    hash.argon2_memory_kib().is_none() && hash.verify(password.as_bytes())
+                });
+            let hash = known.cloned().map_or_else(|| hash_password(password), Ok);
+            hash.map_err(|error| {
+                ApiError::invalid(format!("invalid mqtt.primaryPassword: {error}"))
+            })
+        });
+        change.primary = Some(Some(hash.await?));
+        Ok(())
+    }
+
     /// Omits the status and the credentials that equal the stored ones, so that the line cannot undo a revocation that is
     /// made before it is written.
     pub(super) fn omit_unchanged(&mut self, record: &IdentityRecord, login: Option<&Login>) {
@@ -87,6 +132,23 @@ impl ParsedLine {
     }
 }
 
+/// Hashes the passwords of the lines, one at a time. Only a caller who may export the stored hashes has them compared,
+/// because the outcome would let others guess passwords.
+pub(super) async fn resolve_passwords(
+    hub: &HubClient,
+    caller: &Caller,
+    lines: &mut [&mut Result<ParsedLine, ApiError>],
+) {
+    let reuses_hash = caller.allows(Action::ReadKeys);
+    for line in lines {
+        if let Ok(parsed) = &mut **line
+            && let Err(error) = parsed.resolve_password(hub, reuses_hash).await
+        {
+            **line = Err(error);
+        }
+    }
+}
+
 /// Returns a line's operation and login. Generates keys if the line switches an existing identity to SAS
 /// authentication, and reads the stored thumbprints if the line depends on them.
 pub(crate) async fn resolve_line(
@@ -100,6 +162,7 @@ pub(crate) async fn resolve_line(
         BulkOperation::Put { draft, .. } if draft.status == Status::Disabled => {}
         _ => hub.check_space(OperationClass::Registry)?,
     }
+    line.resolve_password(hub, false).await?;
     if let Some(change) = line.thumbprint_change {
         change_thumbprints(hub, &mut line.operation, change).await?;
     } else if line.has_chosen_type {
@@ -130,6 +193,7 @@ pub(crate) fn operation(
         }
     };
     let name = request.name();
+    let password = request.password();
     let login = request.take_login();
     let has_chosen_type = request.has_chosen_type();
     let thumbprint_change = request.take_thumbprint_change();
@@ -143,6 +207,7 @@ pub(crate) fn operation(
                 operation,
                 omitted,
                 login: login?.filter(|_| is_put),
+                password,
                 has_chosen_type,
                 thumbprint_change,
                 generation,

@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 
 use super::feed::BodyError;
 use super::options::ImportParams;
-use super::parsed_line::{ParsedLine, operation, resolve_line};
+use super::parsed_line::{ParsedLine, operation, resolve_line, resolve_passwords};
 use super::reader::{Content, Item, Reader};
 use super::rollback::RollbackGuard;
 use crate::dto::{FieldEffect, ImportAction, ImportReport, ImportTotals, UncheckedIds};
@@ -108,6 +108,10 @@ impl Preview {
     }
 
     async fn preview_items(&mut self, items: Vec<Item>) -> Result<(), String> {
+        for item in &items {
+            self.warnings
+                .add_for_line(item.line, item.warning.as_deref());
+        }
         let mut items = items.into_iter().peekable();
         while items.peek().is_some() {
             let batch = Vec::from_iter(items.by_ref().take(BATCH_LINES));
@@ -152,7 +156,8 @@ impl Preview {
         let parsed =
             offload::always(move || Ok(Vec::from_iter(batch.into_iter().filter_map(parse))));
         let mut parsed = parsed.await?;
-        let lines = Vec::from_iter(parsed.iter_mut().map(|(_, (_, line))| line));
+        let mut lines = Vec::from_iter(parsed.iter_mut().map(|(_, (_, line))| line));
+        resolve_passwords(&self.hub, &self.params.caller, &mut lines).await;
         self.rollbacks.check(&self.hub, lines).await;
         let mut lines = Vec::new();
         for (number, (name, line)) in parsed {
@@ -235,7 +240,8 @@ impl Preview {
         }
         let mut effects = fields.listed.iter().map(|field| field.effect);
         let has_new_keys = effects.any(|effect| effect == FieldEffect::Generated);
-        self.new_keys += u64::from(has_new_keys && action == ImportAction::Create);
+        let uses_keys = fields.listed.iter().all(|it| it.field != "mqtt.profile");
+        self.new_keys += u64::from(has_new_keys && uses_keys && action == ImportAction::Create);
         Some(ImportReport::Change {
             line,
             device_id: name.device.clone(),

@@ -34,6 +34,8 @@ pub(crate) struct Item {
     pub(crate) content: Content,
     /// Whether it is a row of a table.
     pub(crate) is_row: bool,
+    /// Says why a cell of the row may have been misread.
+    pub(crate) warning: Option<String>,
 }
 
 #[derive(Debug)]
@@ -143,6 +145,7 @@ impl Item {
             line,
             content,
             is_row: false,
+            warning: None,
         }
     }
 
@@ -268,7 +271,7 @@ pub(super) fn parse_error(text: &str) -> Option<ApiError> {
 }
 
 fn malformed(fault: &InvalidDocument) -> ApiError {
-    ApiError::malformed(format!("column {}: {}", fault.column, fault.cause))
+    ApiError::malformed(fault.within_line())
 }
 
 /// Returns the document of a line, which a spreadsheet may have put into quotes.
@@ -295,6 +298,7 @@ fn drain_documents(
                 line: line_offset.saturating_add(document.line),
                 content: Content::Document(document.text),
                 is_row: documents.is_table(),
+                warning: document.warning,
             }),
             Ok(Some(Found::Fault(fault))) => {
                 let line = line_offset.saturating_add(fault.line);

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 
 use super::feed::BodyError;
 use super::options::ImportParams;
-use super::parsed_line::{ParsedLine, operation, resolve_line};
+use super::parsed_line::{ParsedLine, operation, resolve_line, resolve_passwords};
 use super::reader::{Content, Item, Reader};
 use super::removed_tags::PathSet;
 use super::report::Reports;
@@ -150,7 +150,8 @@ impl ImportTask {
             let batch = Vec::from_iter(items.by_ref().take(CONCURRENT_READS));
             let mut batch = self.parse_batch(batch).await;
             let parsed = batch.iter_mut().filter_map(|(_, item)| item.as_mut());
-            let lines = Vec::from_iter(parsed.map(|(.., line)| line));
+            let mut lines = Vec::from_iter(parsed.map(|(.., line)| line));
+            resolve_passwords(&self.hub, &self.params.caller, &mut lines).await;
             self.rollbacks.check(&self.hub, lines).await;
             let mut reads = Vec::new();
             for (_, item) in &batch {
@@ -226,7 +227,9 @@ impl ImportTask {
             line,
             content,
             is_row,
+            warning,
         } = item;
+        self.warnings.add_for_line(line, warning.as_deref());
         let text = match content {
             Content::Empty => return None,
             Content::Document(text) => text,
@@ -257,6 +260,7 @@ impl ImportTask {
                 Err(error) => return self.refuse(line, &name, &error),
             };
         let omitted = operation.omitted;
+        let uses_keys = !operation.has_profile();
         let operation = resolve_line(&self.hub, Ok(operation)).await;
         let operation = self.params.guard.check_line(&self.hub, operation).await;
         match operation.and_then(|parsed| self.reports.logins.register(&self.hub, line, parsed)) {
@@ -267,7 +271,7 @@ impl ImportTask {
                         .removed_tags
                         .register(line, operation.identity(), paths);
                 }
-                if let Some(probe) = self.reports.new_keys.probe(line, &operation) {
+                if uses_keys && let Some(probe) = self.reports.new_keys.probe(line, &operation) {
                     self.importer.push(line, probe, 0).await;
                 }
                 self.importer

@@ -34,6 +34,7 @@ The file has the format of `roost export` and of Azure IoT Hub's exports: one JS
 line, each a device or a module, with an optional importMode (createOrUpdate by default). Also
 accepted: multi-line documents, a JSON array of documents, the output of `az iot hub state export`,
 and CSV whose first line names the columns: id, status, …, and tags such as site or tags.room.floor.
+The columns profile and password give a device its login for plain MQTT.
 
 An existing device keeps the fields that its line omits. The tags of CSV are merged into the old
 ones. Tags and properties in JSON replace the old ones. A line that would enable a disabled device,

@@ -179,7 +179,7 @@ impl Feed {
             pending.bytes = pending.bytes.saturating_sub(size(&item));
             let fault = item.document.err().map(|fault| {
                 let code = ("errorCode".to_owned(), json!("ArgumentInvalid"));
-                let status = format!("column {}: {}", fault.column, fault.cause);
+                let status = fault.within_line();
                 Map::from_iter([code, ("errorStatus".to_owned(), json!(status))])
             });
             done.push(Processed {

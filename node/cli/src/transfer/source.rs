@@ -33,7 +33,7 @@ pub(super) struct End {
     pub(super) is_line_delimited: bool,
     /// Skipped parts of the file that do not describe devices.
     pub(super) skipped_parts: Vec<String>,
-    /// Duplicate ids, and rows that look like totals.
+    /// Duplicate ids, rows that look like totals, and ambiguous numbers.
     pub(super) warnings: Vec<String>,
 }
 
@@ -195,9 +195,9 @@ impl Reader {
             .next_found()
             .map_err(|error| self.documents.explain(&error))?
         {
-            let (line, document) = match found {
-                Found::Document(document) => (document.line, Ok(document.text)),
-                Found::Fault(fault) => (fault.line, Err(fault)),
+            let (line, document, warning) = match found {
+                Found::Document(document) => (document.line, Ok(document.text), document.warning),
+                Found::Fault(fault) => (fault.line, Err(fault), None),
             };
             let is_row = self.documents.is_table();
             let item = Item {
@@ -209,6 +209,7 @@ impl Reader {
                 if let Ok(text) = &item.document {
                     self.warnings.check_document(item.line, text);
                 }
+                self.warnings.add_for_line(line, warning.as_deref());
                 items.push(item);
             }
         }

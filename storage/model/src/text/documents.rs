@@ -37,6 +37,8 @@ pub struct Document {
     /// The line that it begins on, counted from 1.
     pub line: u64,
     pub text: String,
+    /// Says why a cell of its row may have been misread.
+    pub warning: Option<String>,
 }
 
 /// A parsed document, or a recoverable error.
@@ -101,6 +103,18 @@ enum Mode {
     State(State),
 }
 
+// === impl Document ===
+
+impl Document {
+    fn new(line: u64, text: String) -> Self {
+        Self {
+            line,
+            text,
+            warning: None,
+        }
+    }
+}
+
 // === impl Documents ===
 
 impl Documents {
@@ -122,7 +136,7 @@ impl Documents {
 
     /// Formats an error with the examples and column names for this parser's kind of document.
     pub fn explain(&self, error: &Unreadable) -> String {
-        match (self.subject, error) {
+        let text = match (self.subject, error) {
             (Subject::Enrollments, Unreadable::Neither { line }) => format!(
                 "line {line} is neither a JSON document, such as {{\"registrationId\":\"pump-7\"}}, nor the header of a table, such as registrationId,primaryKey,secondaryKey"
             ),
@@ -142,6 +156,12 @@ impl Documents {
                 missing_id::explain(*line, &self.refused_header, self.id_column.as_deref())
             }
             _ => error.to_string(),
+        };
+        match error {
+            Unreadable::Neither { line } => {
+                format!("{text}. If line {line} is a title, delete it: the header must come first")
+            }
+            _ => text,
         }
     }
 
@@ -288,19 +308,13 @@ impl Documents {
     fn unclosed_list_error(&mut self, list: Option<u64>) -> Option<Found> {
         let line = list.filter(|_| self.ended)?;
         self.mode = Mode::TopLevel;
-        let column = 1;
-        let cause = NotJson::CutOff;
-        let fault = InvalidDocument {
-            line,
-            column,
-            cause,
-        };
+        let fault = InvalidDocument::on_line(line, NotJson::CutOff);
         Some(Found::Fault(fault))
     }
 
     fn fault(&self, cause: NotJson) -> InvalidDocument {
         let line = self.cursor.line();
-        let column = self.cursor.column() + 1;
+        let column = Some(self.cursor.column() + 1);
         InvalidDocument {
             line,
             column,
@@ -320,7 +334,7 @@ impl Documents {
             Err(ValueError::Incomplete(_)) if !self.ended => None,
             Err(ValueError::Incomplete(mut fault) | ValueError::Invalid(mut fault)) => {
                 if fault.line == line {
-                    fault.column += self.cursor.column();
+                    fault.column = fault.column.map(|column| column + self.cursor.column());
                 }
                 Some(self.recover(fault))
             }
@@ -353,7 +367,8 @@ impl Documents {
             _ if !cell.starts_with('{') => Some(self.recover(self.fault(NotJson::NoObject))),
             Ok(_) => Some(self.recover(self.fault(NotJson::MoreBehind))),
             Err(ValueError::Incomplete(fault) | ValueError::Invalid(fault)) => {
-                Some(self.recover(fault))
+                // The column would be one in the unquoted text.
+                Some(self.recover(InvalidDocument::on_line(fault.line, fault.cause)))
             }
         }
     }
@@ -362,7 +377,7 @@ impl Documents {
         self.cursor.advance(bytes);
         self.is_free_form |= self.cursor.line() != line || self.last_line == line;
         self.last_line = line;
-        Found::Document(Document { line, text })
+        Found::Document(Document::new(line, text))
     }
 
     /// Enters error recovery and returns `fault`.
@@ -413,19 +428,12 @@ impl Documents {
             if rest.is_empty() {
                 return None;
             }
-            let (bytes, row) = table.row(rest, self.ended)?;
+            let (bytes, row) = table.row(line, rest, self.ended)?;
             self.cursor.advance(bytes);
             match row {
-                Ok(text) if text == "{}" => {}
-                Ok(text) => return Some(Found::Document(Document { line, text })),
-                Err(cause) => {
-                    let fault = InvalidDocument {
-                        line,
-                        column: 1,
-                        cause,
-                    };
-                    return Some(Found::Fault(fault));
-                }
+                Ok(document) if document.text == "{}" => {}
+                Ok(document) => return Some(Found::Document(document)),
+                Err(cause) => return Some(Found::Fault(InvalidDocument::on_line(line, cause))),
             }
         }
     }
@@ -453,12 +461,14 @@ impl Documents {
                     // Recovery is impossible, because the start of the next entry is unknown.
                     state.abort();
                     self.cursor.advance(remaining);
-                    return Some(Found::Fault(fault));
+                    // On the entry's first line, the column would count from the start of its value.
+                    let column = fault.column.filter(|_| fault.line != line);
+                    return Some(Found::Fault(InvalidDocument { column, ..fault }));
                 }
             };
             self.cursor.advance(bytes);
             self.ready
-                .extend(documents.into_iter().map(|text| Document { line, text }));
+                .extend(documents.into_iter().map(|text| Document::new(line, text)));
             if let Some(document) = self.ready.pop_front() {
                 return Some(Found::Document(document));
             }

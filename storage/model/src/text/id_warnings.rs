@@ -1,4 +1,4 @@
-//! Warnings about the ids of an import: repeated ones, and the labels of a spreadsheet's totals.
+//! The warnings of an import: repeated ids, the labels of a spreadsheet's totals, and cells that may have been misread.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -76,10 +76,16 @@ impl IdWarnings {
         }
     }
 
+    /// Adds the [warning of a document](super::Document::warning), if it has one.
+    pub fn add_for_line(&mut self, line: u64, warning: Option<&str>) {
+        if let Some(warning) = warning {
+            self.add(format!("line {line}: {warning}"));
+        }
+    }
+
     /// Returns the warnings, once all lines are checked.
     pub fn to_vec(&self) -> Vec<String> {
-        let more = (self.unlisted > 0)
-            .then(|| format!("further duplicate ids or subtotals: {}", self.unlisted));
+        let more = (self.unlisted > 0).then(|| format!("further warnings: {}", self.unlisted));
         let listed = self.listed.iter().chain(&more).chain(&self.trailing);
         listed.cloned().collect()
     }

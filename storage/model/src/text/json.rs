@@ -1,12 +1,16 @@
 //! Parses one JSON document as it was typed, pasted or saved.
 
 use std::borrow::Cow;
+use std::fmt;
 
 use serde_json::value::RawValue;
 use thiserror::Error;
 
 use super::paste::{is_blank, tidy};
 use crate::excerpt::shorten;
+
+/// Values that Python and JavaScript print, but JSON lacks. No other word is quoted in errors, because it may be a secret.
+const FOREIGN_WORDS: &str = "NaN nan Infinity inf None undefined True False";
 
 /// The reason why a text is not JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -27,6 +31,8 @@ pub enum NotJson {
         "the list of devices is inside an object; give the list alone, as `jq .devices` prints it"
     )]
     WrappedList,
+    #[error("{0} is not a JSON value: write a finite number, true, false or null")]
+    ForeignWord(&'static str),
     /// The parser's own message.
     #[error("{0}")]
     Other(String),
@@ -34,11 +40,36 @@ pub enum NotJson {
 
 /// A JSON syntax error with its 1-based position.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("line {line}, column {column}: {cause}")]
 pub struct InvalidDocument {
     pub line: u64,
-    pub column: usize,
+    /// `None` if the position within the line is not known.
+    pub column: Option<usize>,
     pub cause: NotJson,
+}
+
+impl InvalidDocument {
+    pub(super) fn on_line(line: u64, cause: NotJson) -> Self {
+        Self {
+            line,
+            column: None,
+            cause,
+        }
+    }
+
+    /// Describes the error without its line number.
+    pub fn within_line(&self) -> String {
+        match self.column {
+            Some(column) => format!("column {column}: {}", self.cause),
+            None => self.cause.to_string(),
+        }
+    }
+}
+
+impl fmt::Display for InvalidDocument {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let separator = if self.column.is_some() { ',' } else { ':' };
+        write!(f, "line {}{separator} {}", self.line, self.within_line())
+    }
 }
 
 /// Parses one JSON document, tolerating enclosing quotes left by a shell and quotes doubled by a spreadsheet.
@@ -97,10 +128,14 @@ pub(super) fn invalid(text: &str, first_line: u64, error: &serde_json::Error) ->
         .unwrap_or_default();
     // serde_json counts bytes, up to and including the last one that it has read.
     let before = shorten(line, error.column().saturating_sub(1));
+    let word_start = before.trim_end_matches(char::is_alphanumeric).len();
+    let mut words = line[word_start..].split(|c: char| !c.is_alphanumeric());
+    let word = words.next().filter(|_| !error.is_eof());
+    let foreign = FOREIGN_WORDS.split(' ').find(|known| Some(*known) == word);
     InvalidDocument {
         line: first_line + (error.line() as u64).saturating_sub(1),
-        column: before.chars().count() + 1,
-        cause: cause(text, error),
+        column: Some(before.chars().count() + 1),
+        cause: foreign.map_or_else(|| cause(text, error), NotJson::ForeignWord),
     }
 }
 
@@ -153,10 +188,14 @@ mod tests {
             ("{“a”:1}", (1, 2), other("key must be a string")),
             ("{\n\"ö\":x}", (2, 5), other("expected value")),
             ("{} {}", (1, 4), other("trailing characters")),
+            (r#"{"a":NaN}"#, (1, 6), NotJson::ForeignWord("NaN")),
+            (r#"{"a":nan}"#, (1, 7), NotJson::ForeignWord("nan")),
+            ("[-Infinity]", (1, 3), NotJson::ForeignWord("Infinity")),
+            (r#"{"a":NaNcy}"#, (1, 6), other("expected value")),
         ] {
             let error = document(text).unwrap_err();
             assert_eq!(error.cause, cause, "{text:?}");
-            assert_eq!((error.line, error.column), position, "{text:?}");
+            assert_eq!((error.line, error.column.unwrap()), position, "{text:?}");
         }
     }
 

@@ -273,3 +273,28 @@ async fn the_api_merges_the_tags_of_a_table_unless_told_otherwise() {
         assert_eq!(get("/twins/api-tags").await["tags"], expected, "{report}");
     }
 }
+
+#[tokio::test]
+async fn a_table_with_profiles_and_passwords_creates_plain_mqtt_devices() {
+    let import = async |password: &str, option: &str| {
+        let table = format!("id;Profile;Password;limit:json\ntable-login;device;{password};1.200");
+        let output = run(&["import", "-", option], table.as_bytes()).await;
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(!text.contains(password), "{text}");
+        text
+    };
+    let text = import("first secret", "--yes").await;
+    assert!(text.starts_with("imported 1 device\n"), "{text}");
+    assert!(text.contains("line 2: tags.limit is 1.200"), "{text}");
+    assert_eq!(get("/devices/table-login/mqtt").await["profile"], "device");
+
+    println!("the stored hash is that of the password, and another password needs force");
+    let text = import("first secret", "--dry-run").await;
+    assert!(text.contains("1 unchanged"), "{text}");
+    let text = import("second secret", "--dry-run").await;
+    assert!(text.contains("has other credentials"), "{text}");
+
+    println!("a device without a profile still needs its keys");
+    let text = roost_with_input(&["import", "-"], b"id,Profile\ntable-no-login,").await;
+    assert!(text.contains("must be installed"), "{text}");
+}

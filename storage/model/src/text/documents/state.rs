@@ -150,11 +150,8 @@ impl State {
             return Ok((from + 1, Vec::new()));
         }
         if self.position == Position::TopLevel && name == "devices" && rest.starts_with('[') {
-            return Err(ValueError::Invalid(InvalidDocument {
-                line,
-                column: 1,
-                cause: NotJson::WrappedList,
-            }));
+            let fault = InvalidDocument::on_line(line, NotJson::WrappedList);
+            return Err(ValueError::Invalid(fault));
         }
         let value = value(rest, line, false)?;
         let bytes = from + value.len();
@@ -187,11 +184,7 @@ impl State {
 
 /// Parses an object key, returning it and the offset of its value.
 fn name(text: &str, line: u64) -> Result<(String, usize), ValueError> {
-    let fault = |cause| InvalidDocument {
-        line,
-        column: 1,
-        cause,
-    };
+    let fault = |cause| InvalidDocument::on_line(line, cause);
     let mut names = serde_json::Deserializer::from_str(text).into_iter::<String>();
     let name = match names.next() {
         Some(Ok(name)) => name,

@@ -7,11 +7,13 @@ use serde_json::{Map, Value};
 use super::super::json::{NotJson, unquote_cell};
 use super::super::numeric::is_changed_by_spreadsheet;
 use super::super::paste::is_blank;
-use super::Unreadable;
 use super::tag_column::{MAX_TAG_COLUMNS, TagColumn, is_credential, is_skipped};
+use super::{Document, Unreadable};
 
 /// A column's name, and the path of its field in a document.
 type Column = (&'static str, &'static [&'static str]);
+
+const PASSWORD_PATH: &[&str] = &["mqtt", "primaryPassword"];
 
 const DEVICE_COLUMNS: &[Column] = &[
     ("id", &["id"]),
@@ -39,6 +41,8 @@ const DEVICE_COLUMNS: &[Column] = &[
         "secondaryThumbprint",
         &["authentication", "x509Thumbprint", "secondaryThumbprint"],
     ),
+    ("profile", &["mqtt", "profile"]),
+    ("password", PASSWORD_PATH),
 ];
 
 const ENROLLMENT_COLUMNS: &[Column] = &[
@@ -212,34 +216,54 @@ impl Table {
     }
 
     /// Parses the first row of `text` into its length and document. Returns `None` if it is incomplete.
-    pub(super) fn row(&self, text: &str, ended: bool) -> Option<(usize, Result<String, NotJson>)> {
+    pub(super) fn row(
+        &self,
+        line: u64,
+        text: &str,
+        ended: bool,
+    ) -> Option<(usize, Result<Document, NotJson>)> {
         let Some((bytes, cells)) = cells(text, self.delimiter, ended) else {
             return ended.then_some((text.len(), Err(NotJson::CutOff)));
         };
         // Concatenated files repeat the header; treat it as an empty row.
         if cells == self.names {
-            return Some((bytes, Ok("{}".to_owned())));
+            return Some((bytes, Ok(Document::new(line, "{}".to_owned()))));
         }
-        Some((bytes, self.document(cells)))
+        Some((bytes, self.document(line, cells)))
     }
 
-    fn document(&self, cells: Vec<String>) -> Result<String, NotJson> {
+    fn document(&self, line: u64, cells: Vec<String>) -> Result<Document, NotJson> {
         let mut document = Map::new();
+        let mut warning = None;
         for (at, mut cell) in cells.into_iter().enumerate() {
-            if self.has_guards {
+            let target = self.columns.get(at);
+            // No export has passwords, so their apostrophes are never guards.
+            let is_password = matches!(target, Some(Target::Field(path)) if *path == PASSWORD_PATH);
+            if self.has_guards && !is_password {
                 cell = without_guards(&cell);
             }
-            match self.columns.get(at) {
+            match target {
                 _ if cell.is_empty() => {}
                 Some(Target::Skipped) => {}
                 Some(Target::Field(path)) => put(&mut document, path, cell),
-                Some(Target::Tag(column)) => column.put(&mut document, cell)?,
+                Some(Target::Tag(column)) => {
+                    // Spreadsheets that write decimal commas use another delimiter.
+                    if self.delimiter != ',' {
+                        warning = warning.or_else(|| column.ambiguous_number(&cell));
+                    }
+                    column.put(&mut document, cell)?;
+                }
                 Some(Target::Unnamed) => return Err(NotJson::UnnamedColumn),
                 None => return Err(NotJson::MoreCells),
             }
         }
         self.clear_empty_companions(&mut document);
-        Ok(Value::Object(document).to_string())
+        let text = Value::Object(document).to_string();
+        Ok(Document {
+            line,
+            text,
+            warning,
+        })
     }
 
     /// An empty cell names no field, so an import keeps the stored value. The exceptions are the reason beside a status

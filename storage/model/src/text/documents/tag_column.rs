@@ -3,6 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::super::json::NotJson;
+use super::super::numeric::is_digits;
 use crate::limits::MAX_CONFIGURABLE_TWIN_DEPTH;
 use crate::nearest::{Reach, is_same, nearest};
 
@@ -45,6 +46,9 @@ const RESERVED: [&str; 19] = [
     "tag",
     "twinETag",
 ];
+
+/// Fields whose names are close to ordinary words. A column `passport` or `profit` is a tag, not a misspelling.
+const EXACT_FIELDS: [&str; 2] = ["profile", "password"];
 
 /// Parts of the names of credentials. Tags are visible to callers that may not read keys.
 const CREDENTIAL_WORDS: [&str; 6] = [
@@ -115,6 +119,19 @@ impl TagColumn {
         Ok(Self { path, is_json })
     }
 
+    /// Returns a warning if the cell is a number whose dot may separate thousands.
+    pub(super) fn ambiguous_number(&self, cell: &str) -> Option<String> {
+        let (whole, fraction) = cell.split_once('.')?;
+        let digits = whole.strip_prefix('-').unwrap_or(whole);
+        let is_first_group = is_digits(digits) && digits.len() <= 3 && !digits.starts_with('0');
+        (self.is_json && is_first_group && is_digits(fraction) && fraction.len() == 3).then(|| {
+            format!(
+                "{} is {cell}, whose dot is read as a decimal point; if it separates thousands, write {whole}{fraction}",
+                self.path.join(".")
+            )
+        })
+    }
+
     /// Adds a cell to the document of its row.
     pub(super) fn put(
         &self,
@@ -136,9 +153,13 @@ impl TagColumn {
 /// Says why a name without the prefix `tags.` is probably not meant as a tag. `first` is its first key.
 fn doubt(name: &str, first: &str, fields: &[&str]) -> Option<String> {
     let unknown = || format!("is not one of {}", fields.join(", "));
+    let distinctive = fields
+        .iter()
+        .copied()
+        .filter(|field| !EXACT_FIELDS.contains(field));
     if RESERVED.iter().any(|reserved| is_same(reserved, first)) {
         Some(format!("{}, and other fields need JSON", unknown()))
-    } else if let Some(field) = nearest(name, fields.iter().copied(), Reach::Mistyped) {
+    } else if let Some(field) = nearest(name, distinctive, Reach::Mistyped) {
         Some(format!("may be a misspelling of {field}"))
     } else if is_credential(name) {
         Some(format!("may hold credentials, and {}", unknown()))

@@ -51,8 +51,8 @@ fn a_json_column_gives_numbers_booleans_and_objects() {
     assert_eq!(found[0]["tags"], tags);
     assert_eq!(found[1]["tags"], json!({"floor": "2", "a": "x"}));
     for (row, expected) in [
-        (2, "line 4, column 1: tags.floor is 2,5, but must be JSON"),
-        (3, "line 5, column 1: tags.a.b conflicts"),
+        (2, "line 4: tags.floor is 2,5, but must be JSON"),
+        (3, "line 5: tags.a.b conflicts"),
     ] {
         let error = found[row].as_str().unwrap();
         assert!(error.starts_with(expected), "{error}");
@@ -66,7 +66,7 @@ fn a_column_that_may_not_be_meant_as_a_tag_needs_the_prefix() {
     for (name, cause) in [
         ("stauts", "may be a misspelling of status"),
         ("import mod", "may be a misspelling of importMode"),
-        ("Password", "may hold credentials"),
+        ("Passwords", "may hold credentials"),
         ("key", "may hold credentials"),
         ("parent", "other fields need JSON"),
         ("properties.desired.interval", "other fields need JSON"),
@@ -125,12 +125,50 @@ fn a_chosen_column_holds_the_ids_and_final_dots_are_dropped() {
             r#""Sensor", "Name", and none is the id"#,
         ),
         (None, "a;AAAAAAAAAAAAAAAAAAAAAA==", "\"AAAA…\""),
+        (None, "Pumps\nid;site", "If line 1 is a title, delete it"),
+        (None, "Pumps, May\nid,site", "If line 1 is a title"),
         (None, "id;tags.", "is not the path of a tag"),
         (Some("EUI"), "id;Name", "no column \"EUI\""),
-        (Some("EUI"), "EUI;Password.", "may hold credentials"),
+        (Some("EUI"), "EUI;Secret.", "may hold credentials"),
         (Some("Password"), "EUI;Password", "may hold credentials"),
     ] {
         let error = rows_by(chosen, header).unwrap_err();
         assert!(error.contains(cause), "{error}");
     }
+}
+
+#[test]
+fn a_dot_that_may_separate_thousands_causes_a_warning() {
+    for (table, expected) in [
+        ("id;limit:json\na;1.200", Some("write 1200")),
+        ("id\tlimit:json\na\t-12.500", Some("write -12500")),
+        ("id;limit:json\na;1.25", None),
+        ("id;limit:json\na;0.125", None),
+        ("id;limit:json\na;1234.125", None),
+        ("id;limit\na;1.200", None),
+        ("id,limit:json\na,1.200", None),
+    ] {
+        let mut documents = Documents::default();
+        documents.push(table);
+        documents.end();
+        let Ok(Some(Found::Document(document))) = documents.next_found() else {
+            panic!("{table}");
+        };
+        let advice = document
+            .warning
+            .as_deref()
+            .and_then(|it| it.rsplit(", ").next());
+        assert_eq!(advice, expected, "{table}");
+    }
+}
+
+#[test]
+fn the_columns_profile_and_password_are_a_login() {
+    let table = "id,Profile,Password,passport,profit\na,device,'=x,7,8\nb,,,,\n";
+    let first = json!({
+        "id": "a",
+        "mqtt": {"profile": "device", "primaryPassword": "'=x"},
+        "tags": {"passport": "7", "profit": "8"},
+    });
+    assert_eq!(rows(table).unwrap(), [first, json!({"id": "b"})]);
 }

@@ -104,7 +104,11 @@ fn an_invalid_document_yields_one_error_and_parsing_continues() {
             let [fault] = &errors[..] else {
                 panic!("{text}: {errors:?}")
             };
-            assert_eq!((fault.line - 1, fault.column), position, "{text}: {fault}");
+            assert_eq!(
+                (fault.line - 1, fault.column.unwrap()),
+                position,
+                "{text}: {fault}"
+            );
         }
     }
 }
