@@ -6,7 +6,7 @@ const fs = require("node:fs");
 const path = require("node:path");
 const axe = require("axe-core");
 const { chromium } = require("playwright-core");
-const { KEY, TIMEOUT_MS } = require("./hub");
+const { KEY, TIMEOUT_MS, until } = require("./hub");
 
 function launch() {
   const candidates = process.env.PATH.split(path.delimiter).map((folder) => path.join(folder, "chromium"));
@@ -60,4 +60,11 @@ async function audit(tab, name) {
   assert.ok(await tab.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is too wide`);
 }
 
-module.exports = { audit, launch, openTab };
+/** Waits until the texts of a locator's elements are `expected`, and otherwise fails with the last ones. */
+async function shows(locator, expected) {
+  const texts = () => locator.allTextContents();
+  await until("the texts", async () => `${await texts()}` === `${expected}`).catch(() => {});
+  assert.deepEqual(await texts(), expected);
+}
+
+module.exports = { audit, launch, openTab, shows };

@@ -4,10 +4,11 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, test } = require("node:test");
-const { audit, launch, openTab } = require("./browser");
+const { audit, launch, openTab, shows } = require("./browser");
 const { command, fill, submit } = require("./dialog");
 const { startFleet } = require("./firmwares");
 const { Hub, until } = require("./hub");
+const readings = require("./readings");
 
 const [binary, folder] = process.argv.slice(2);
 const HOST = "127.0.84.111";
@@ -21,13 +22,6 @@ const dialog = () => tab.getByRole("dialog");
 const chart = (title) => tab.locator(".stat").filter({ has: tab.getByText(title, { exact: true }) });
 const fieldValue = (label) => dialog().getByLabel(label, { exact: true }).inputValue();
 const openAlarms = async (rule) => (await hub.call("GET", `/alarms?rule=${rule}`)).alarms;
-
-/** Waits until the texts of a locator's elements are `expected`, and otherwise fails with the last ones. */
-async function shows(locator, expected) {
-  const texts = () => locator.allTextContents();
-  await until("the texts", async () => `${await texts()}` === `${expected}`).catch(() => {});
-  assert.deepEqual(await texts(), expected);
-}
 
 const chartTitles = () => tab.locator(".charts .stat > .soft:not([title], .readout)");
 const valueColumns = () => region("Fleet").locator("th.reading");
@@ -362,3 +356,12 @@ story("a plain field's threshold offers a measurement, and a deleted one gives w
   await submit(tab, "Delete");
   await valueColumns().getByText("AM2301.Temperature").waitFor();
 });
+
+for (const [name, steps] of Object.entries(readings)) {
+  story(name, async () => {
+    for (const measurement of await hub.call("GET", "/measurements")) {
+      await hub.call("DELETE", `/measurements/${measurement.name}`);
+    }
+    await steps({ hub, tab, open, sender });
+  });
+}

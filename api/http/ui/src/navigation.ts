@@ -18,6 +18,7 @@ import { Load } from "./pages/load";
 import { Operations } from "./pages/operations";
 import { Overview } from "./pages/overview";
 import { Queries } from "./pages/queries";
+import { Reports } from "./pages/reports";
 import { Retained } from "./pages/retained";
 import { Routes } from "./pages/routes";
 import { Settings } from "./pages/settings";
@@ -39,6 +40,7 @@ export const PAGES: Entry[] = [
   ["", "overview", "Overview", Overview, reads],
   ["Fleet", "devices", "Devices", Devices, () => reads() || may("read-twins")],
   ["Fleet", "fleet", "Fleet values", Fleet, mayReadFleet],
+  ["Fleet", "reports", "Reports", Reports, mayReadFleet],
   ["Fleet", "alarms", "Alarms", Alarms, () => may("read-twins")],
   ["Fleet", "queries", "Queries", Queries, () => may("read-twins")],
   ["Fleet", "jobs", "Jobs and rollouts", Jobs, () => may("read-jobs")],

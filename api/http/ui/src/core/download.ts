@@ -7,6 +7,8 @@ export function saveFile(name: string, parts: string[]): void {
   URL.revokeObjectURL(href);
 }
 
-/** Saves rows as CSV. Without the byte order mark, Excel would not read it as UTF-8. */
+/** Saves the text of a CSV file. Without the byte order mark, Excel would not read it as UTF-8. */
+export const saveCsvText = (name: string, parts: string[]): void => saveFile(name, ["\ufeff", ...parts]);
+
 export const saveCsv = (name: string, rows: unknown[][]): void =>
-  saveFile(name, ["\ufeff", ...rows.map((row) => `${row.map(csvCell).join(",")}\r\n`)]);
+  saveCsvText(name, rows.map((row) => `${row.map(csvCell).join(",")}\r\n`));

@@ -27,15 +27,19 @@ export const definitionOf = (operand: string): Measurement | undefined =>
   definitions.find(({ name }) => name === measurementIn(operand));
 
 /** Formats a number with a measurement's decimals and unit. */
-export function withUnit(value: number, { decimals, unit }: Definition): string {
+export function withUnit(value: number, { decimals, unit }: Partial<Definition>): string {
   const number = decimals == null ? count(value) : Number(value.toFixed(decimals)).toFixed(decimals);
   return unit ? `${number}\u00a0${unit}` : number;
 }
 
-/** Formats the value of a field or a measurement. A field's fraction is rounded; its integers, often ids, are not. */
-export function displayValue(operand: string, value: unknown): string {
+/**
+ * Formats the value of a field or a measurement. A field's fraction is rounded; its integers, often ids, are not.
+ * `unit` is the one that was stored with a measurement's value, and replaces the present one.
+ */
+export function displayValue(operand: string, value: unknown, unit?: string): string {
   if (typeof value !== "number" && !(value instanceof ExactNumber)) return cell(value);
   const definition = definitionOf(operand);
+  if (unit && measurementIn(operand)) return withUnit(Number(value), { ...definition, unit });
   if (definition) return withUnit(Number(value), definition);
   return Number.isInteger(Number(value)) ? cell(value) : count(Number(value));
 }
@@ -44,10 +48,16 @@ export function displayValue(operand: string, value: unknown): string {
 export const sourceName = ({ topic, path }: MeasurementSource): string =>
   [topic, path].filter(Boolean).join(path?.startsWith("[") ? "" : ".") || "The whole body";
 
-/** Returns whether a source selects a device's field. It ignores `except`. */
+/** Returns the name of a measurement or a field, with a measurement's unit, as the title of a column. */
+export function columnTitle(operand: string): string {
+  const { name = operand, unit } = definitionOf(operand) ?? {};
+  return unit ? `${name} (${unit})` : name;
+}
+
+/** Returns whether a source selects a device's field. It ignores `except` and `when`. */
 export function selects({ topic, path = "" }: MeasurementSource, field: string, id: string): boolean {
   const pattern = (text: string, wildcards: Record<string, string>): string =>
-    text.replace(/\{\w+}|\[\*]|\/#$|\W/g, (part) => {
+    text.replaceAll("[{sensor}]", "[*]").replace(/\{\w+}|\[\*]|\/#$|\W/g, (part) => {
       const literal = part === DEVICE_ID ? id : part;
       return wildcards[part] ?? literal.replace(/\W/g, "\\$&");
     });

@@ -11,6 +11,8 @@ export interface Point {
   spread?: { count: number; min: number; max: number };
   /** Its line, in a chart that has several. */
   line?: string;
+  /** Replaces its time in the readout, for a point that stands for an interval. */
+  label?: string;
 }
 
 interface Props {
@@ -30,6 +32,8 @@ interface Props {
   isFromZero?: boolean;
   /** Values that are marked with a line. The value axis includes them. */
   thresholds?: number[];
+  /** The labels of the time axis. By default, they are round local times. */
+  timeLabels?: { time: number; label: string }[];
   onZoom: (range: Range) => void;
   actions?: Content;
   /** Stands below the chart. */
@@ -64,9 +68,9 @@ function percentAt({ clientX, currentTarget }: PointerEvent): number {
   return Math.min(100, Math.max(0, (100 * (clientX - left)) / width));
 }
 
-const describe = ({ time, spread, line }: Point): string =>
+const describe = ({ time, spread, line, label }: Point): string =>
   (line ? `${line} · ` : "") +
-  clock(time) +
+  (label ?? clock(time)) +
   (spread ? ` · mean of ${count(spread.count)}, ${exact(spread.min)} to ${exact(spread.max)}` : "");
 
 /** The value axis, and the positions of times and values in percent of the plot. */
@@ -205,7 +209,7 @@ export function Chart(props: Props): VNode {
           />
         </div>
         <div class="time-axis" aria-hidden="true">
-          {timeTicks(range).map(({ time, label }) => (
+          {(props.timeLabels ?? timeTicks(range)).map(({ time, label }) => (
             <span key={time} style={{ left: `${x(time)}%` }} hidden={x(time) > 95}>
               {label}
             </span>

@@ -6,6 +6,7 @@ const PATHS = {
   overview: "M4 4h7v9H4zM15 4h5v5h-5zM15 13h5v7h-5zM4 17h7v3H4z",
   devices: "M6 6h12v12H6zM10 10h4v4h-4zM9 3v3m6-3v3M9 18v3m6-3v3M3 9h3m-3 6h3m12-6h3m-3 6h3",
   fleet: "M3 5h18v14H3zm0 5h18M3 14.5h18M10 5v14",
+  reports: "M4 4v16h16M9 16v-4m4.5 4V7M18 16v-6",
   live: "M2 12h4l3-8 6 16 3-8h4",
   queries: "M4 6l6 6-6 6m9 0h7",
   jobs: "M4 7l2 2 3-4M4 17l2 2 3-4m4-8h7m-7 10h7",

@@ -7,7 +7,7 @@ export interface Input {
   name: string;
   label: string;
   /** The default is one line of text. The value of a checkbox is `on` or empty; that of a file is its name. */
-  type?: "number" | "json" | "lines" | "password" | "checkbox" | "file" | "datetime-local";
+  type?: "number" | "json" | "lines" | "password" | "checkbox" | "file" | "date" | "datetime-local";
   /** Labels by value. Makes it a drop-down list. */
   choices?: Record<string, string>;
   suggestions?: string[];
@@ -80,6 +80,8 @@ function control(id: string, { input, value, error, onChange }: Props): VNode {
       return <textarea {...text} placeholder={placeholder} rows={Math.min(MAX_ROWS, value.split("\n").length + 1)} />;
     case "password":
       return <input {...text} type="password" placeholder={placeholder} autocomplete="new-password" />;
+    case "date":
+      return <input {...text} type="date" />;
     case "datetime-local":
       return <input {...text} type="datetime-local" />;
     default:

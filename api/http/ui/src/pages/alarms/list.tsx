@@ -30,6 +30,7 @@ const REASONS = new Map([
   ["deviceDeleted", "The device was deleted"],
   ["noLongerMatched", "The rule no longer watches the device"],
   ["ruleChanged", "The rule was changed"],
+  ["measurementChanged", "The measurement or a decoder was changed"],
   ["ruleDeleted", "The rule was deleted"],
 ]);
 
@@ -49,19 +50,19 @@ const fieldLabel = (operand: string, id: string): string =>
   measurementIn(operand) ??
   operand.replace(/^\$body\./, "").replace(/^field\('(.*)'\)$/, (_, name) => splitName(name, id)[0]);
 
-const pairs = (id: string, values: Alarm["values"] = {}): string =>
+const pairs = (id: string, values: Alarm["values"] = {}, unit?: string): string =>
   Object.entries(values)
-    .map(([name, value]) => `${fieldLabel(name, id)} = ${displayValue(name, value)}`)
+    .map(([name, value]) => `${fieldLabel(name, id)} = ${displayValue(name, value, unit)}`)
     .join(", ");
 
 /** The values that raised an alarm, or the start of the silence. */
-export function cause({ deviceId, raiseWhen, values, field, lastMessageTime, sensorTime }: Alarm): Content {
+export function cause({ deviceId, raiseWhen, values, unit, field, lastMessageTime, sensorTime }: Alarm): Content {
   const since = lastMessageTime ? `since ${clock(lastMessageTime)}` : "yet";
   if (field) return `No ${fieldLabel(field, deviceId)} ${since}`;
   if (!raiseWhen) return lastMessageTime ? `Silent ${since}` : "No message yet";
   return (
     <span title={raiseWhen}>
-      {code(wholeWords(pairs(deviceId, values) || raiseWhen))}
+      {code(wholeWords(pairs(deviceId, values, unit) || raiseWhen))}
       {sensorTime && soft(` measured at ${clock(sensorTime)}`)}
     </span>
   );

@@ -66,7 +66,9 @@ export const muteEditor = (scopes: Scope[]): EditorProps => ({
       .join("\n");
   },
   async run(values) {
-    for (const scope of scopes) await api(ROUTE, { body: { ...scope, ...terms(values) } });
+    const mutes: AlarmMute[] = [];
+    for (const scope of scopes) mutes.push(await api(ROUTE, { body: { ...scope, ...terms(values) } }));
+    return { warnings: [...new Set(mutes.flatMap((mute) => mute.warnings ?? []))] };
   },
 });
 

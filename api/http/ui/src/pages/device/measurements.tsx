@@ -13,6 +13,7 @@ import { ErrorNotice } from "../../parts/layout";
 import type { FleetDevice, Reading, ReadingPage, TelemetryPage } from "../../schemas";
 import { type ChartRule, ruleLegend, thresholdButton } from "../alarms/chart-rules";
 import { MOST_COLUMNS, readFleet } from "../fleet/query";
+import { exportButton } from "./export-readings";
 import { iso, longestGap, type Period, rangeAround, rangeOf, seriesRefresh, seriesStep } from "./period";
 import type { Subject } from "./subject";
 
@@ -41,12 +42,13 @@ export function useMeasured(id: string | false): Measured {
 }
 
 /** Returns the range of the last messages, from the oldest reading in them if that has a time of its own. */
-async function recentRange(id: string, { name, sources }: Measurement): Promise<Range> {
+async function recentRange(id: string, { name, sources }: Measurement, latestTime: number): Promise<Range> {
   const route = `/devices/${encode(id)}`;
   const page = await api<TelemetryPage>(`${route}/telemetry`);
   const range = rangeAround(page);
-  // The readings of a device with more messages than a page could be too many to read.
-  if (page.cursor || !sources.some((source) => source.time)) return range;
+  if (!sources.some((source) => source.time)) return range;
+  // A device with more messages than a page has many readings. They are read only if the chart would be empty.
+  if (page.cursor && latestTime >= range.from) return range;
   const { readings } = await api<ReadingPage>(withParams(`${route}/readings`, { measurement: name }));
   return { ...range, from: Math.min(range.from, ...readings.map(({ time }) => Date.parse(time))) };
 }
@@ -75,7 +77,7 @@ export async function loadReadings(id: string, name: string, range: Range, isWan
     page = await retryThrottled(() => api<ReadingPage>(path));
     entries.push(...page.readings);
   } while (page.cursor && isWanted());
-  // Pages follow the order of arrival, so a step can recur.
+  // During an upgrade from 0.7, steps come in pages by arrival, so they can recur, and lack the times of their readings.
   const steps = Map.groupBy(entries, ({ sensor, time }) => `${time} ${sensor}`).values();
   return [...steps].map(mergeSteps).sort((a, b) => a.time - b.time);
 }
@@ -89,7 +91,9 @@ function mergeSteps(steps: Reading[]): Point {
     spread.min = Math.min(spread.min, min);
     spread.max = Math.max(spread.max, max);
   }
-  const point = { time: Date.parse(steps[0]?.time ?? ""), line: steps[0]?.sensor ?? "" };
+  const { sensor = "", time = "", firstTime = time, lastTime = time } = steps[0] ?? {};
+  const label = firstTime === lastTime ? undefined : `${clock(firstTime)} to ${clock(lastTime)}`;
+  const point = { time: Date.parse(firstTime), line: sensor, label };
   return spread.min === spread.max ? { ...point, value: spread.min } : { ...point, value: total / spread.count, spread };
 }
 
@@ -109,7 +113,7 @@ export function MeasurementChart({ subject, definition, rows, period, rules, onZ
   const { data, error } = useLoad<{ range: Range; points: Point[] }>(
     JSON.stringify([subject.id, definition, period]),
     async (preview) => {
-      const range = rangeOf(period) ?? (await recentRange(subject.id, definition));
+      const range = rangeOf(period) ?? (await recentRange(subject.id, definition, Math.max(...times)));
       return { range, points: await loadReadings(subject.id, name, range, () => preview()) };
     },
     seriesRefresh(period),
@@ -146,6 +150,7 @@ export function MeasurementChart({ subject, definition, rows, period, rules, onZ
     >
       <ErrorNotice error={error} />
       {rules.map(ruleLegend)}
+      {data && <div class="row end">{exportButton(measurementOperand(name), [{ id: subject.id }], range)}</div>}
     </Chart>
   );
 }

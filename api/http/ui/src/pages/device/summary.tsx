@@ -71,7 +71,8 @@ function Readings(subject: Subject): VNode {
   if (data?.length || !ignored) return <Charts {...subject} latest={data} />;
   return (
     <Notice tone="info" title="This device's messages have no readable values">
-      Charts and alarm rules need JSON, or text on a topic. They cannot read binary bodies such as CBOR or Sparkplug B.
+      Charts and alarm rules need JSON, or text on a topic. For CBOR, MessagePack or protobuf, add a decoder with{" "}
+      <code>roost decoder set</code>.
     </Notice>
   );
 }

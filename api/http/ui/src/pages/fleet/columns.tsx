@@ -1,7 +1,7 @@
 // The columns of the Fleet page, and the form that chooses them.
 import { DEVICE_ID, measurementIn, measurementOperand, readsField, shortName, splitName } from "../../core/field-name";
 import { toList } from "../../core/fields";
-import { cell, NONE } from "../../core/format";
+import { cell, clock, NONE } from "../../core/format";
 import { place, setParams, withParams } from "../../core/location";
 import { displayValue } from "../../core/measurements";
 import { roost } from "../../core/shell";
@@ -13,7 +13,7 @@ import type { Input } from "../../parts/input";
 import type { Content } from "../../parts/layout";
 import type { Column } from "../../parts/table";
 import { ago, badge, labelled, soft } from "../../parts/values";
-import type { Alarm, AlarmRule, FleetDevice, FleetField } from "../../schemas";
+import type { Alarm, AlarmRule, FleetDevice, FleetField, FleetValue } from "../../schemas";
 import { severityTone } from "../alarms/list";
 import { isMetadata, withoutPositions } from "../device/fields";
 import { MOST_COLUMNS, sortKey, valueIn } from "./query";
@@ -106,7 +106,14 @@ export function alarmCount(row?: FleetDevice, alarms: Alarm[] = []): Content {
   );
 }
 
-/** Shows a value, and marks it if an open alarm of its sensor reads it. */
+const invalidMark = (name: string, { invalidTime, invalidCause }: FleetValue): Content =>
+  invalidTime && (
+    <small class="invalid warn" title={`At ${clock(invalidTime)}, ${measurementIn(name)} ${invalidCause}`}>
+      A newer reading is invalid
+    </small>
+  );
+
+/** Shows a value, and marks it if an open alarm of its sensor reads it, or if a newer reading is invalid. */
 function valueCell(row: FleetDevice, name: string, alarms: Alarm[]): Content {
   const latest = valueIn(row, name);
   if (!latest?.time) return <span class="soft absent">{NONE}</span>;
@@ -123,6 +130,7 @@ function valueCell(row: FleetDevice, name: string, alarms: Alarm[]): Content {
         {displayValue(name, latest.value)}
       </b>{" "}
       <small>{soft(["· ", ago(latest.time)])}</small>
+      {invalidMark(name, latest)}
     </>
   );
 }

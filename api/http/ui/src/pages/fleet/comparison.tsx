@@ -11,6 +11,7 @@ import { Chart, type Point } from "../../parts/chart";
 import { Button, type Fields, Select } from "../../parts/controls";
 import { ErrorNotice, Notice, Tabs } from "../../parts/layout";
 import type { FleetDevice } from "../../schemas";
+import { type Charted, exportButton } from "../device/export-readings";
 import { periodIn, RangeSteps, SPAN_LABELS, showRange } from "../device/history";
 import { latestPoints, loadReadings, withLatest } from "../device/measurements";
 import { longestGap, rangeOf, seriesRefresh } from "../device/period";
@@ -19,14 +20,19 @@ import { devicesOf, readFleet, rowKey } from "./query";
 
 const MOST_LINES = 12;
 
-/** The points of each line, by its name. */
-type Lines = Map<string, Point[]>;
+interface Drawing {
+  range: Range;
+  /** The points of each line, by its name. */
+  lines: Map<string, Point[]>;
+  devices: Charted[];
+  isShortened?: boolean;
+}
 
 const lineName = ({ deviceId, label, sensor }: FleetDevice): string =>
   [label ? `${label} (${deviceId})` : deviceId, sensor].filter(Boolean).join(" · ");
 
 /** Returns a line for each selected row that exists. A row without a sensor stands for all of its device's. */
-async function loadLines(keys: string[], field: string, range: Range, isWanted: () => boolean): Promise<Lines> {
+async function loadLines(keys: string[], field: string, range: Range, isWanted: () => boolean): Promise<Drawing> {
   const measurement = measurementIn(field);
   const load = async (id: string, rows: FleetDevice[]): Promise<Point[]> => {
     if (measurement) {
@@ -39,14 +45,20 @@ async function loadLines(keys: string[], field: string, range: Range, isWanted: 
   };
   const { devices } = await readFleet({ field, device: devicesOf(keys), max: 1000 });
   const rows = devices.filter((row) => !row.sensor || keys.includes(rowKey(row)) || keys.includes(row.deviceId));
-  const lines = [...Map.groupBy(rows.slice(0, MOST_LINES), (row) => row.deviceId)].map(async ([id, sensors]) => {
+  const drawn = [...Map.groupBy(rows.slice(0, MOST_LINES), (row) => row.deviceId)];
+  const lines = drawn.map(async ([id, sensors]) => {
     const points = await load(id, sensors);
     return sensors.map((row): [string, Point[]] => [
       lineName(row),
       points.filter(({ line = "" }) => line === (row.sensor ?? "")).map((point) => ({ ...point, line: lineName(row) })),
     ]);
   });
-  return new Map((await Promise.all(lines)).flat());
+  const charted = drawn.map(([id, own]) => ({
+    id,
+    module: own[0]?.values[field]?.moduleId,
+    sensors: own.map(({ sensor }) => sensor),
+  }));
+  return { range, lines: new Map((await Promise.all(lines)).flat()), devices: charted };
 }
 
 export function Comparison({ keys, field, choices }: { keys: string[]; field: string; choices: Fields }): VNode {
@@ -54,16 +66,16 @@ export function Comparison({ keys, field, choices }: { keys: string[]; field: st
   const period = periodIn(params) ?? DAY;
   const isFixed = typeof period === "object";
   const drawn = keys.slice(0, MOST_LINES);
-  const { data, error } = useLoad<{ range: Range; lines: Lines; isShortened?: boolean }>(
+  const { data, error } = useLoad<Drawing>(
     JSON.stringify([drawn, field, period]),
     async (preview) => {
       const range = rangeOf(period) as Range;
-      const lines = await loadLines(drawn, field, range, () => preview());
+      const whole = await loadLines(drawn, field, range, () => preview());
       // A short history would be a sliver at the edge, so it is read again in finer steps.
-      const first = Math.min(...[...lines.values()].map((points) => points[0]?.time ?? Infinity));
-      if (isFixed || first === Infinity || first < (range.from + range.to) / 2) return { range, lines };
+      const first = Math.min(...[...whole.lines.values()].map((points) => points[0]?.time ?? Infinity));
+      if (isFixed || first === Infinity || first < (range.from + range.to) / 2) return whole;
       const used = { ...range, from: Math.floor(first) };
-      return { range: used, lines: await loadLines(drawn, field, used, () => preview()), isShortened: true };
+      return { ...(await loadLines(drawn, field, used, () => preview())), isShortened: true };
     },
     seriesRefresh(period),
   );
@@ -101,6 +113,7 @@ export function Comparison({ keys, field, choices }: { keys: string[]; field: st
           note={data.isShortened ? "No earlier values in this period" : "Drag in the chart to zoom"}
           longestGap={Math.max(...lines.map((points) => longestGap(data.range, points)))}
           onZoom={showRange}
+          actions={exportButton(field, data.devices, data.range)}
         />
       )}
     </section>

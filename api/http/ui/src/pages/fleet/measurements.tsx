@@ -3,13 +3,13 @@ import type { VNode } from "preact";
 import { measurementIn, splitName } from "../../core/field-name";
 import { toNumber } from "../../core/fields";
 import { count, NONE, plural } from "../../core/format";
-import { api, send } from "../../core/http";
+import { api, type Failure, send } from "../../core/http";
 import { encode, withParams } from "../../core/location";
 import { type Measurement, sourceName, withUnit } from "../../core/measurements";
 import { may } from "../../core/session";
 import { roost, withInput } from "../../core/shell";
 import type { Fields } from "../../parts/controls";
-import { confirmButton, type EditorProps, editorButton, type Inputs, openEditor } from "../../parts/editor";
+import { confirmButton, type EditorProps, editorButton, FieldError, type Inputs, openEditor } from "../../parts/editor";
 import type { Input } from "../../parts/input";
 import { Card, type Content, Notice } from "../../parts/layout";
 import { remove } from "../../parts/overlay";
@@ -21,8 +21,30 @@ import { addColumn } from "./columns";
 
 /** A source with more sensors lists them only while it is edited. */
 const MOST_LISTED_SENSORS = 6;
-const TEXT_FIELDS = { topic: "Topic", path: "Path", sensor: "Path of the sensor's name", time: "Path of the time" };
-const NUMBER_FIELDS = { scale: "Multiply by", offset: "Then add" };
+const SOURCE_FIELDS: (Input & { name: keyof MeasurementSource })[] = [
+  { name: "topic", label: "Topic" },
+  { name: "path", label: "Path", hint: "In power[{sensor}], each position is a sensor." },
+  { name: "sensor", label: "Path of the sensor's name" },
+  { name: "name", label: "Fixed part of the sensor's name" },
+  { name: "time", label: "Path of the time" },
+  { name: "timeZone", label: "Zone of times without an offset", hint: "Such as Europe/Berlin." },
+  { name: "when", label: "Only when", hint: "Such as $item.ok = true." },
+  { name: "value", label: "Computed value", hint: "Such as $value * $item.amps." },
+  { name: "scale", label: "Multiply by", type: "number" },
+  { name: "offset", label: "Then add", type: "number" },
+];
+const CLOCKS: Record<string, string | undefined> = {
+  own: "Own times",
+  arrival: "Times of arrival",
+  mixed: "Own times and times of arrival",
+};
+
+/** The parameters that allow a change of a measurement that is in use. */
+const CONSENTS = {
+  relabel: "Change the unit, although nothing is converted",
+  force: "Change the readings, although they are in use",
+};
+type Consent = keyof typeof CONSENTS;
 
 type Summary = Partial<SourcePreview>;
 
@@ -43,6 +65,12 @@ function span({ min, max }: Summary, format: (value: number) => string = count):
   return min === max ? format(min) : `${format(min)} to ${format(max)}`;
 }
 
+/** Tells apart the sources that read the same field. */
+const sourceLabel = (source: MeasurementSource): string =>
+  sourceName(source) + (source.name ? ` as ${source.name}` : "") + (source.when ? ` when ${source.when}` : "");
+
+const clockOf = ({ clock = "" }: Summary): string | undefined => CLOCKS[clock];
+
 const sensorsOf = ({ source, sensors = [] }: Candidate): string[] => [
   ...new Set([...sensors.filter(Boolean), ...(source.except ?? [])]),
 ];
@@ -58,25 +86,25 @@ function candidateInputs(candidate: Candidate, index: number, values: Fields): I
   });
   const sensors = sensorsOf(candidate);
   const facts = [plural(devices, "device"), sensors.length > 1 && plural(sensors.length, "sensor"), span(candidate)];
-  const use = checkbox("use", isEmpty ? "Another source" : sourceName(source), isTicked);
-  const heading = { ...use, hint: !isEmpty && facts.filter(Boolean).join(" · ") };
+  const use = checkbox("use", isEmpty ? "Another source" : sourceLabel(source), isTicked);
+  const heading = { ...use, hint: !isEmpty && [...facts, clockOf(candidate)].filter(Boolean).join(" · ") };
   if (!(values[use.name] ?? use.initial)) return [heading];
   const isEdited = isEmpty || Boolean(values[`${index}.edit`]);
   const listed = isEdited || (sensors.length > 1 && sensors.length <= MOST_LISTED_SENSORS) ? sensors : [];
-  const fields = Object.entries({ ...TEXT_FIELDS, ...NUMBER_FIELDS }).map(
-    ([name, label]): Input => ({
+  const fields = SOURCE_FIELDS.map(
+    ({ name, ...field }): Input => ({
+      ...field,
       name: `${index}.${name}`,
-      label,
-      type: name in NUMBER_FIELDS ? "number" : undefined,
-      initial: `${source[name as keyof MeasurementSource] ?? ""}`,
+      initial: `${source[name] ?? ""}`,
+      refusal: new RegExp(`]: (invalid )?${name}\\b`),
     }),
   );
   const details = [
     ...listed.map((sensor) => checkbox(`sensors.${sensor}`, sensor, !source.except?.includes(sensor))),
-    ...(isEmpty ? [] : [checkbox("edit", "Edit this source", false)]),
+    ...(isEmpty ? [] : [{ ...checkbox("edit", "Edit this source", false), half: false }]),
     ...(isEdited ? fields : []),
   ];
-  return [heading, ...details.map((input) => ({ ...input, half: true, nested: true }))];
+  return [heading, ...details.map((input) => ({ half: true, nested: true, ...input }))];
 }
 
 function toSource(candidate: Candidate, index: number, values: Fields): MeasurementSource {
@@ -84,37 +112,43 @@ function toSource(candidate: Candidate, index: number, values: Fields): Measurem
   const value = (name: string): string | undefined => values[`${index}.${name}`];
   const isSkipped = (sensor: string): boolean => !(value(`sensors.${sensor}`) ?? !source.except?.includes(sensor));
   const except = [...new Set([...(source.except ?? []), ...sensorsOf(candidate)])].filter(isSkipped);
-  const edits = [
-    ...Object.keys(TEXT_FIELDS).map((name) => [name, value(name)?.trim() || undefined]),
-    ...Object.keys(NUMBER_FIELDS).map((name) => [name, toNumber(value(name))]),
-  ];
-  const edited = value("path") === undefined ? source : Object.fromEntries(edits);
-  return { ...edited, except: except.length ? except : undefined };
+  const edits = SOURCE_FIELDS.filter(({ name }) => value(name) !== undefined).map(({ name, type }) => [
+    name,
+    type === "number" ? toNumber(value(name)) : value(name)?.trim() || undefined,
+  ]);
+  return { ...source, ...Object.fromEntries(edits), except: except.length ? except : undefined };
 }
 
 /** Returns the ticked sources. The first that selects a value gets it, so new, narrower ones precede a general one. */
 function tickedSources(candidates: Candidate[], storedCount: number, values: Fields): MeasurementSource[] {
   const all = candidates.map((one, index) => (values[`${index}.use`] ? [toSource(one, index, values)] : []));
   const [stored, added] = [all.slice(0, storedCount).flat(), all.slice(storedCount).flat()];
-  const isGeneral = ({ topic, sensor }: MeasurementSource): boolean => !topic && !sensor;
+  const isGeneral = ({ topic, sensor, when }: MeasurementSource): boolean => !topic && !sensor && !when;
   const position = stored.some(isGeneral) ? stored.findIndex(isGeneral) : stored.length;
   const narrow = added.filter((source) => !isGeneral(source));
   return [...stored.toSpliced(position, 0, ...narrow), ...added.filter(isGeneral)];
 }
 
-function previewReport(definition: Definition, { devices, sampledDevices, sources }: MeasurementPreview): VNode {
+function previewReport(definition: Definition, found: MeasurementPreview): VNode {
+  const { devices, sampledDevices, sources, warnings } = found;
   const rows = definition.sources.map((source, index) => ({ source, ...sources[index] }));
   const title = `This reads ${count(devices)} of ${plural(sampledDevices, "sampled device")}. Nothing is saved yet.`;
   return (
     <>
       <Notice tone={devices ? "info" : "warn"} title={title} />
+      {warnings?.map(({ text, options }, index) => (
+        <Notice key={index} tone="warn" title={text}>
+          {options && ["To settle it, edit the source as this option would: ", code(options)]}
+        </Notice>
+      ))}
       <div class="card">
         <Table
           label="Preview"
           stacked
           rows={{ data: rows }}
           columns={[
-            ["Source", (row) => code(sourceName(row.source)), "wrap"],
+            ["Source", (row) => code(sourceLabel(row.source)), "wrap"],
+            ["Clock", (row) => clockOf(row) ?? NONE, "wrap"],
             ["Devices", (row) => count(row.devices), "number"],
             ["Values", (row) => span(row, (value) => withUnit(value, definition)), "number"],
             ["Invalid", (row) => <span class={row.invalid ? "warn" : ""}>{count(row.invalid)}</span>, "number"],
@@ -143,6 +177,7 @@ async function definitionEditor(name: string, like?: string): Promise<EditorProp
     { source: {}, isTicked: false, isEmpty: true },
   ];
   const toDefinition = (values: Fields): Definition => ({
+    ...stored,
     unit: values.unit?.trim() || undefined,
     decimals: toNumber(values.decimals),
     min: toNumber(values.min),
@@ -156,6 +191,15 @@ async function definitionEditor(name: string, like?: string): Promise<EditorProp
     half: true,
     initial: `${stored[name] ?? ""}`,
   });
+  // A consent is offered only after the hub has said what the change would affect.
+  const offered = new Set<Consent>();
+  const askForConsent = (error: Failure, values: Fields): never => {
+    if (error.status !== 409 || !etag) throw error;
+    const isRelabelled = stored.unit && stored.unit !== toDefinition(values).unit;
+    const consent = isRelabelled && !values.relabel ? "relabel" : "force";
+    offered.add(consent);
+    throw new FieldError(consent, error.message);
+  };
   return {
     submit: "Save",
     done: "The measurement is saved",
@@ -166,9 +210,12 @@ async function definitionEditor(name: string, like?: string): Promise<EditorProp
       ...candidates.flatMap((candidate, index) => candidateInputs(candidate, index, values)),
       { ...number("min", "Lowest valid value"), hint: "Values outside this range are ignored." },
       number("max", "Highest valid value"),
+      ...[...offered].map((consent): Input => ({ name: consent, label: CONSENTS[consent], type: "checkbox" })),
     ],
-    command: (values) =>
-      withInput(JSON.stringify(toDefinition(values)), roost("measurement set", [name], { file: "-" })),
+    command(values) {
+      const flags = { file: "-", relabel: Boolean(values.relabel), force: Boolean(values.force) };
+      return withInput(JSON.stringify(toDefinition(values)), roost("measurement set", [name], flags));
+    },
     async dryRun(values) {
       const definition = toDefinition(values);
       if (!definition.sources.length) throw new Error("Tick at least one source");
@@ -176,7 +223,10 @@ async function definitionEditor(name: string, like?: string): Promise<EditorProp
     },
     async run(values) {
       const headers = etag ? { "if-match": etag } : undefined;
-      const saved = await api(route(name), { method: "PUT", body: toDefinition(values), headers });
+      const path = withParams(route(name), { relabel: values.relabel && "true", force: values.force && "true" });
+      const saved = await api(path, { method: "PUT", body: toDefinition(values), headers }).catch((error: Failure) =>
+        askForConsent(error, values),
+      );
       if (!etag) addColumn(name);
       return saved;
     },
@@ -219,7 +269,7 @@ const buttons = ({ name }: Measurement): Content => [
 ];
 
 const sourceList = ({ sources }: Measurement): Content =>
-  sources.map((source, index) => <div key={index}>{code(sourceName(source))}</div>);
+  sources.map((source, index) => <div key={index}>{code(sourceLabel(source))}</div>);
 
 export const Measurements = ({ definitions }: { definitions: Measurement[] }): Content =>
   definitions.length > 0 && (

@@ -5,7 +5,7 @@ import { plural } from "../../core/format";
 import { apiExact, Failure, retryThrottled } from "../../core/http";
 import { useLoad } from "../../core/load";
 import { encode, type Params, withParams } from "../../core/location";
-import { definitionOf } from "../../core/measurements";
+import { columnTitle } from "../../core/measurements";
 import { SECOND } from "../../core/scale";
 import { may } from "../../core/session";
 import { notify } from "../../parts/overlay";
@@ -50,11 +50,6 @@ export function useLabels(listed: { deviceId: string }[] = []): (id: string) => 
   return (id) => data?.devices.find(({ deviceId }) => deviceId === id)?.label;
 }
 
-function heading(column: string): string {
-  const { name = column, unit } = definitionOf(column) ?? {};
-  return unit ? `${name} (${unit})` : name;
-}
-
 async function completePage(query: Params): Promise<FleetPage> {
   const deadline = Date.now() + PATIENCE_MS;
   while (Date.now() < deadline) {
@@ -75,7 +70,7 @@ export async function exportFleet(filter: Params, fields: string[]): Promise<voi
   const names = (["label", "sensor"] as const).filter((name) => devices.some((row) => row[name]));
   const columns = [...COLUMNS, ...names];
   saveCsv("fleet.csv", [
-    [...columns, ...fields.flatMap((name) => [heading(name), `${measurementIn(name) ?? name} (time)`])],
+    [...columns, ...fields.flatMap((name) => [columnTitle(name), `${measurementIn(name) ?? name} (time)`])],
     ...devices.map((row) => [
       ...columns.map((name) => row[name]),
       ...fields.flatMap((name) => [valueIn(row, name)?.value, valueIn(row, name)?.time]),

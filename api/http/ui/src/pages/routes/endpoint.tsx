@@ -1,6 +1,6 @@
 // The forms and buttons of an endpoint.
 import type { VNode } from "preact";
-import { changed, toJson, toTime, UNCHANGED } from "../../core/fields";
+import { changed, toJson, toList, toTime, UNCHANGED } from "../../core/fields";
 import { cell, plural, sum, words } from "../../core/format";
 import { api } from "../../core/http";
 import { type Flags, roost } from "../../core/shell";
@@ -24,10 +24,12 @@ type Values = Record<string, string | undefined>;
 /** What the hub shows for a secret. Writing it back keeps the secret. */
 const MASK = "****";
 
-async function documentValue({ name, type, unit = 1 }: Setting, text: string, files: Files): Promise<unknown> {
+async function documentValue(setting: Setting, text: string, files: Files): Promise<unknown> {
+  const { name, type, unit = 1, isList } = setting;
   if (type === "password" && text.includes(MASK))
     throw new FieldError(name, "Clear the field, then enter the whole secret");
   if (type === "file") return files[name]?.text();
+  if (isList) return toList(text);
   if (type === "number") return Number(text) * unit;
   return type === "json" ? toJson(text) : text;
 }
@@ -47,9 +49,9 @@ function toFlags(settings: Setting[], values: Values): Flags {
     ([name, value]) => `${name}:${value === MASK ? MASK : "SECRET"}`,
   );
   return Object.fromEntries(
-    settings.map(({ name, option }) => [
+    settings.map(({ name, option, isList }) => [
       option ?? words(name).replaceAll(" ", "-"),
-      name === "headers" ? headers : values[name],
+      name === "headers" ? headers : isList ? toList(values[name]).join() : values[name],
     ]),
   );
 }
@@ -94,7 +96,9 @@ async function editEndpoint({ endpointId: name, kind }: EndpointHealth): Promise
   const settings = settingsOf(kind);
   const initial: Values = {};
   for (const { name: field, type, unit } of settings) {
-    if (field in stored && type !== "file") initial[field] = cell(unit ? Number(stored[field]) / unit : stored[field]);
+    if (!(field in stored) || type === "file") continue;
+    const value = stored[field];
+    initial[field] = Array.isArray(value) ? value.join(", ") : cell(unit ? Number(value) / unit : value);
   }
   const removed = (edits: Values): string[] =>
     settings

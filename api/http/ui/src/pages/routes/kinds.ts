@@ -8,6 +8,8 @@ export interface Setting extends Input {
   option?: string;
   /** The document's value for a typed 1. */
   unit?: number;
+  /** Whether the document has an array, whose items are typed with commas between them. */
+  isList?: boolean;
 }
 
 interface Kind {
@@ -65,6 +67,14 @@ const FILES = [
   }),
   advanced("fileNameFormat", "File name format", { placeholder: "{iothub}/{partition}/{YYYY}/{MM}/{DD}/{HH}/{mm}" }),
 ];
+const READINGS: Setting = {
+  name: "readings",
+  label: "Readings",
+  isList: true,
+  placeholder: "energy, temperature",
+  hint: "Sends the readings of these measurements instead of bodies. Leave it empty for whole messages.",
+  refusal: /\breadings\b/i,
+};
 const COMMON = [
   advanced("maxMessageSizeInBytes", "Largest message in bytes", { type: "number", option: "max-message-size" }),
   advanced("caCertificate", "CA certificate", { type: "file", half: false }),
@@ -165,4 +175,8 @@ export const KINDS: Record<string, Kind> = {
   serviceBusTopics: { label: "Azure Service Bus topic", operand: "servicebus-topic", settings: AZURE_MESSAGING },
 };
 
-export const settingsOf = (kind = ""): Setting[] => [...(KINDS[kind]?.settings ?? []), ...COMMON];
+export const settingsOf = (kind = ""): Setting[] => [
+  ...(KINDS[kind]?.settings ?? []),
+  ...(kind === "alertmanager" ? [] : [READINGS]),
+  ...COMMON,
+];
