@@ -38,6 +38,7 @@ mod pump;
 mod query;
 mod queue;
 mod readers;
+mod readings;
 mod registry;
 mod relays;
 mod revocation;
@@ -98,6 +99,7 @@ struct TermState {
     alarm_evaluation: tokio::sync::Mutex<()>,
     alarm_survey: parking_lot::Mutex<Option<roost_partition::RuleSurvey>>,
     fleet: fleet::FleetCache,
+    reports: readings::ReportPermits,
     kafka: kafka::Coordinator,
     /// Held during a dry run of an alarm rule.
     alarm_dry_run: tokio::sync::Mutex<()>,
@@ -141,6 +143,7 @@ impl Leadership {
             alarm_evaluation: Default::default(),
             alarm_survey: Default::default(),
             fleet: Default::default(),
+            reports: Default::default(),
             kafka: Default::default(),
             alarm_dry_run: Default::default(),
             key_misses: Default::default(),

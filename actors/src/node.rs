@@ -5,6 +5,7 @@ pub(crate) mod admission;
 pub(crate) mod alarms;
 pub mod auth;
 mod credential;
+mod definitions;
 pub(crate) mod device_stream;
 pub(crate) mod drain;
 pub(crate) mod entry_quota;
@@ -125,6 +126,7 @@ pub struct Context {
     pub samples: parking_lot::Mutex<Vec<crate::wire::report::HubSample>>,
     pub metric_cache: jobs::MetricCache,
     pub(crate) layering: jobs::LayeringCache,
+    definitions: definitions::DefinitionCache,
     pub downloads: parking_lot::Mutex<jobs::Downloads>,
 }
 
@@ -254,6 +256,7 @@ impl Context {
             samples: Default::default(),
             metric_cache: Default::default(),
             layering: Default::default(),
+            definitions: Default::default(),
             downloads: Default::default(),
         }
     }

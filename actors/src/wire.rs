@@ -8,7 +8,7 @@
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 58 and 24) and may answer under `[0]`. The leaders' tags `[0]`, `[28, 9]`,
+//! tag (the next are 60 and 24) and may answer under `[0]`. The leaders' tags `[0]`, `[28, 9]`,
 //! `[30, 23]` and `[30, 29]` are reserved. No message names its hub: the cluster layer carries that.
 //!
 //! A request that the previous release does not know names its level after the retry rule.
@@ -70,7 +70,7 @@ use roost_model::kv::Entry;
 use roost_model::page::SortedPage;
 use roost_model::plain::RetainedPage;
 use roost_model::routing::SetAside;
-use roost_model::telemetry::{FleetPage, MeasurementPreview, SensorRow};
+use roost_model::telemetry::{DecoderPreview, FleetPage, MeasurementPreview, Report, SensorRow};
 use roost_model::{ETag, FeedbackBatch, Grant, LockToken, SymmetricKeys, Timestamp};
 use roost_partition::{
     DeadLetterView, EpochBlock, FileOutcome, Gaps, SessionBucket, WaitingMessage, operation,
@@ -256,6 +256,8 @@ request::requests! {
         ReadSensors [52] -> [0] FleetPage<SensorRow>, AtLeader, Always;
         ListVaryingFields [57] -> [0] BTreeSet<String>, AtLeader, Always;
         PreviewMeasurement [53] -> [0] MeasurementPreview, AtLeader, Always;
+        PreviewDecoder [58] -> [0] DecoderPreview, AtLeader, Always, roost_model::Level::V0_8;
+        ComputeReport [59] -> [0] Report, AtLeader, Always, roost_model::Level::V0_8;
     }
     kafka {
         CoordinateGroup [49] -> [0] Result<GroupResponse, GroupError>, AtLeader, If(Self::is_idempotent);

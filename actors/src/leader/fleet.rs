@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
-use roost_model::Timestamp;
+use roost_model::body::Decoders;
+use roost_model::telemetry::{DecoderPreview, MeasurementPreview};
+use roost_model::{ErrorCode, Level, Timestamp};
 use roost_partition::{FleetTable, PartitionError, Reader};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, timeout};
 
 use super::{Leadership, ServeAtLeader};
 use crate::wire::error::Refused;
-use crate::wire::fleet::{ListVaryingFields, PreviewMeasurement, ReadSensors};
+use crate::wire::fleet::{ListVaryingFields, PreviewDecoder, PreviewMeasurement, ReadSensors};
 use crate::wire::request::Answer;
 
 /// How long one request reads messages. The next one continues.
@@ -44,12 +46,21 @@ pub(super) async fn expire_cache(leadership: Leadership) {
 impl ServeAtLeader for ReadSensors {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let deadline = Instant::now() + READ_TIME;
-        with_table(leadership, move |table, reader, now| {
+        let mut page = with_table(leadership, move |table, reader, now| {
             table.query(reader, (&self.0, &self.1), now, &|| {
                 Instant::now() < deadline
             })
         })
-        .await
+        .await?;
+        if leadership.level() < Level::V0_8 {
+            let values = page
+                .rows
+                .items
+                .iter_mut()
+                .flat_map(|(_, it)| &mut it.row.values);
+            values.flatten().for_each(|value| value.invalid.0.clear());
+        }
+        Ok(page)
     }
 }
 
@@ -65,8 +76,37 @@ impl ServeAtLeader for ListVaryingFields {
 impl ServeAtLeader for PreviewMeasurement {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let deadline = Instant::now() + PREVIEW_TIME;
+        let mut preview = with_table(leadership, move |table, reader, now| {
+            let (query, decoders) = (&self.0, table.decoders.clone());
+            let mut preview = MeasurementPreview::new(query);
+            table.sample(reader, &query.condition, now, |device, messages| {
+                preview.add_device(query, device, messages, &decoders);
+                Instant::now() < deadline
+            })?;
+            Ok(preview)
+        })
+        .await?;
+        if leadership.level() < Level::V0_8 {
+            preview.remove_findings();
+        }
+        Ok(preview)
+    }
+}
+
+impl ServeAtLeader for PreviewDecoder {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let decoders = Decoders::compile(&[(String::new(), *self.0)].into())
+            .map_err(|reason| Refused::rejected(ErrorCode::ArgumentInvalid, reason))?;
+        let deadline = Instant::now() + PREVIEW_TIME;
         with_table(leadership, move |table, reader, now| {
-            table.preview(reader, &self.0, now, &|| Instant::now() < deadline)
+            let (mut preview, current) = (DecoderPreview::default(), table.decoders.clone());
+            table.sample(reader, "", now, |_, messages| {
+                messages
+                    .iter()
+                    .for_each(|(_, record)| preview.add(record, &decoders, &current));
+                Instant::now() < deadline
+            })?;
+            Ok(preview)
         })
         .await
     }
@@ -82,6 +122,7 @@ async fn with_table<T: Send + 'static>(
     cache.used.notify_one();
     let mut cached = cache.table.lock().await;
     let (mut table, now) = (std::mem::take(&mut *cached), leadership.now());
+    table.decoders = leadership.context.definitions().decoders.clone();
     let result;
     (result, *cached) = leadership
         .read(move |reader| Ok((read(&mut table, reader, now)?, table)))

@@ -6,7 +6,6 @@ pub(crate) mod stranger;
 
 use std::time::Duration;
 
-use humantime_serde::re::humantime::format_duration;
 use roost_cluster::HubSettings;
 use roost_model::identity::EDGE_HUB;
 use roost_model::{
@@ -64,7 +63,7 @@ impl AuthError {
                 format!(
                     "{self}, {} ago by the hub's clock: the device's clock is behind, or the token is an old one. \
                      The setting access.token_clock_skew_seconds allows for slow clocks",
-                    format_duration(since)
+                    roost_model::duration::to_text(since)
                 )
             }
             error => error.to_string(),

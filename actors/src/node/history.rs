@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_cluster::{Fitness, SpawnBoxed as _};
+use roost_model::body::Decoders;
 use roost_partition::{PartitionError, Reader};
 use tokio::time::{Instant, timeout};
 
@@ -36,12 +37,15 @@ async fn respond(context: Arc<Context>, request: ScanEvents, reply: ReplyPort<Sc
         reply.refuse(Refused::NotLeader(None));
         return;
     };
-    let Some(reader) = current_reader(&context, &request).await else {
+    let decoders = context.definitions().decoders.clone();
+    let reader = current_reader(&context, &request).await;
+    let Some(reader) = reader.filter(|_| request.decoders.0.first().copied() == decoders.version())
+    else {
         reply.refuse(Refused::NotLeader(None));
         return;
     };
     let started = Instant::now();
-    match read_blocking(reader, move |reader| scan(reader, request)).await {
+    match read_blocking(reader, move |reader| scan(reader, request, &decoders)).await {
         Ok(scanned) => {
             metrics::history_scanned(&context.hub, &scanned.summary);
             reply.send(scanned);
@@ -71,7 +75,11 @@ async fn current_reader(context: &Context, request: &ScanEvents) -> Option<Reade
     is_current.then(|| replica.reader().clone())
 }
 
-fn scan(reader: &Reader, request: ScanEvents) -> Result<Scanned, PartitionError> {
+fn scan(
+    reader: &Reader,
+    request: ScanEvents,
+    decoders: &Decoders,
+) -> Result<Scanned, PartitionError> {
     let mut collector = *request.collector;
     let mut page_bytes = 0;
     let (query, budget) = (&request.query, &request.budget);
@@ -79,10 +87,10 @@ fn scan(reader: &Reader, request: ScanEvents) -> Result<Scanned, PartitionError>
     let summary =
         reader.scan_events_within(query, budget, max_misses, |sequence, time, record| {
             match &mut collector {
-                Collector::Latest(latest) => latest.add(time, &record),
-                Collector::Series(series) => series.add(time, &record),
-                Collector::ExactSeries(series) => series.add(time, &record),
-                Collector::Readings(readings) => readings.add(time, &record),
+                Collector::Latest(latest) => latest.add(time, &record, decoders),
+                Collector::Series(series) => series.add(time, &record, decoders),
+                Collector::ExactSeries(series) => series.add(time, &record, decoders),
+                Collector::Readings(readings) => readings.add(time, &record, decoders),
                 Collector::Events { limit, events } => {
                     if events.len() >= *limit || page_bytes >= PAGE_BYTES {
                         return ControlFlow::Break(());

@@ -1,7 +1,11 @@
-//! The requests for the latest values of many devices.
+//! The requests for the latest values and the readings of many devices.
+
+use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use roost_model::telemetry::{FleetQuery, Measurement, PreviewQuery};
+use roost_model::ETag;
+use roost_model::body::Decoder;
+use roost_model::telemetry::{FleetQuery, Measurement, PreviewQuery, ReadingQuery};
 
 /// Reads a partition's page of the fleet's table, with a row for each sensor of these measurements.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -14,3 +18,20 @@ pub struct PreviewMeasurement(pub Box<PreviewQuery>);
 /// Lists the fields that look like readings, rather than constants or counters, in a sample of the selected devices.
 #[derive(Debug, Clone, Encode, Decode)]
 pub struct ListVaryingFields(pub FleetQuery);
+
+/// Tries a decoder on a sample of a partition's devices.
+#[derive(Debug, Clone, Encode, Decode)]
+pub struct PreviewDecoder(pub Box<Decoder>);
+
+/// Computes a partition's part of a report.
+#[derive(Debug, Clone, Encode, Decode)]
+pub struct ComputeReport {
+    pub query: Box<ReadingQuery>,
+    /// The version of the hub's decoders. A leader with another one has the caller try again.
+    pub decoders: Option<ETag>,
+}
+
+impl ComputeReport {
+    /// How long a leader works on a report, or waits to begin.
+    pub const TIME_LIMIT: Duration = Duration::from_secs(60);
+}

@@ -1,11 +1,12 @@
 //! Queries over the stored events of devices.
 
 use bincode::{Decode, Encode};
+use roost_model::codec::Extension;
 use roost_model::document::HistorySettings;
 use roost_model::telemetry::{
     EventQuery, ExactSeries, LatestValues, ReadingHistory, ScanSummary, Series,
 };
-use roost_model::{Record, SequenceNumber, Timestamp};
+use roost_model::{ETag, Record, SequenceNumber, Timestamp};
 
 /// Runs a query at any replica, so that only its result crosses the network.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -14,6 +15,8 @@ pub struct ScanEvents {
     pub budget: HistorySettings,
     /// The initial result, which the response returns with the matching events added.
     pub collector: Box<Collector>,
+    /// The version of the hub's decoders, if it has any. A replica with another one does not serve the query.
+    pub decoders: Extension<ETag>,
     /// Whether a replica that has no contact with a leader may serve the query.
     pub lenient: bool,
 }

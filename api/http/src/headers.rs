@@ -1,7 +1,8 @@
-//! Reads the request headers that several routes use.
+//! The headers that several routes use.
 
 use actix_web::HttpRequest;
-use actix_web::http::header::{self, HeaderMap, HeaderName};
+use actix_web::http::header::{self, HeaderMap, HeaderName, HeaderValue};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use roost_edge::client_exceptions::http::{HttpClient, USER_AGENT_HEADERS};
 use roost_model::{DeviceId, ETag, Precondition, SequenceNumber};
 
@@ -10,6 +11,22 @@ use crate::error::ApiError;
 /// The header with the pagination token. A response includes the token if there may be more results, and the client
 /// sends it back for the next page.
 pub(crate) const CONTINUATION_HEADER: HeaderName = HeaderName::from_static("x-ms-continuation");
+
+/// A JSON array of warnings, percent-encoded, for a response whose body has no place for them.
+pub(crate) const WARNINGS: HeaderName = HeaderName::from_static("roost-warnings");
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+/// Proxies limit the size of a response's headers.
+const MAX_HEADER_BYTES: usize = 2048;
+
+/// Encodes as many of the warnings as fit.
+pub(crate) fn encode_warnings(warnings: &[String]) -> Option<HeaderValue> {
+    (1..=warnings.len()).rev().find_map(|count| {
+        let json = serde_json::to_string(&warnings[..count]).ok()?;
+        let text = utf8_percent_encode(&json, ESCAPED).to_string();
+        let value = HeaderValue::from_str(&text).ok();
+        value.filter(|_| text.len() <= MAX_HEADER_BYTES)
+    })
+}
 
 /// Parses `If-Match`, if present. An unreadable value matches nothing.
 pub(crate) fn if_match(headers: &HeaderMap) -> Option<Precondition> {

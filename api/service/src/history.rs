@@ -9,6 +9,7 @@ use roost_actors::wire::error::Refused;
 use roost_actors::wire::history::{Collector, ScanEvents, Scanned};
 use roost_actors::wire::registry::ReadIdentity;
 use roost_actors::{HubClient, HubError, REQUEST_TIMEOUT, StoredEvent, ask, try_replicas};
+use roost_model::codec::Extension;
 use roost_model::document::HistorySettings;
 use roost_model::telemetry::{EventQuery, LatestValues, ReadingHistory, ScanSummary, Series};
 use roost_model::{ByteSize, ErrorCode, Identity, MessageSource, Timestamp};
@@ -223,6 +224,7 @@ async fn scan_history(
             query: Box::new(query.clone()),
             budget,
             collector: Box::new(collector.clone()),
+            decoders: Extension(Vec::from_iter(context.definitions().decoders.version())),
             lenient,
         };
         async move {

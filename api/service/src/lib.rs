@@ -34,5 +34,6 @@ pub use files::{
 };
 pub use import::{FailureHook, ImportFailure, ImportProgress, Importer};
 pub use jobs::{ContainerFile, JobDraft};
+pub use measurements::Consent;
 pub use policies::PolicyDraft;
 pub use routing::EndpointHealth;

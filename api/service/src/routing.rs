@@ -11,8 +11,9 @@ use futures::future::try_join_all;
 use roost_actors::wire::routing::ReadRouteWorkers;
 use roost_actors::{HubClient, HubError, RouteWorkerReport, check_precondition};
 use roost_cluster::{MetaCommand, MetaState};
+use roost_model::document::find_measurement;
 use roost_model::routing::{EndpointType, Health, HubRouting, InvalidRouting, Routing};
-use roost_model::{ErrorCode, Precondition};
+use roost_model::{ErrorCode, Level, Precondition};
 
 /// The health of one endpoint.
 #[derive(Debug, Clone)]
@@ -41,17 +42,34 @@ pub impl HubClient {
         let hub = self.context.hub.id();
         let version = |meta: &MetaState| meta.routing.get(&hub).map(|routing| routing.etag);
         let prepare = || {
-            let stored = self.routing();
-            check_precondition(precondition, Some(stored.etag), "the routing")?;
-            let revised = stored.revise(document.clone(), self.now(), self.level());
-            let revised = revised
-                .and_then(|revised| {
-                    check_endpoints(self, &revised.document).map(|()| Arc::new(revised))
-                })
-                .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
+            let revised = Arc::new(self.revise_routing(document.clone(), precondition)?);
             Ok((MetaCommand::SetRouting(hub, Arc::clone(&revised)), revised))
         };
         self.compare_and_set(version, || ready(prepare())).await
+    }
+
+    /// Returns the version that [`RoutingExt::set_routing`] would store.
+    ///
+    /// # Errors
+    /// 400004 for an invalid document, 412001 if the precondition fails.
+    fn revise_routing(
+        &self,
+        document: Routing,
+        precondition: Precondition,
+    ) -> Result<HubRouting, HubError> {
+        let stored = self.routing();
+        check_precondition(precondition, Some(stored.etag), "the routing")?;
+        if document
+            .endpoints
+            .all()
+            .any(|(_, endpoint)| !endpoint.readings.is_empty())
+        {
+            self.require_level(Level::V0_8, "readings in endpoints")?;
+        }
+        stored
+            .revise(document, self.now(), self.level())
+            .and_then(|revised| check_endpoints(self, &revised.document).map(|()| revised))
+            .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))
     }
 
     /// The health of all endpoints, from the leaders of all partitions.
@@ -92,11 +110,18 @@ pub impl HubClient {
 }
 
 fn check_endpoints(hub: &HubClient, document: &Routing) -> Result<(), InvalidRouting> {
+    let measurements = &hub.context.definitions().measurements;
     document.endpoints.all().try_for_each(|(kind, endpoint)| {
         let checked = match &hub.context.node.connector {
             Some(connector) => connector.check(kind, endpoint),
             None => Err("message routing is not available on this node".to_owned()),
         };
+        let unknown = endpoint
+            .readings
+            .0
+            .iter()
+            .find_map(|name| find_measurement(measurements, name).err());
+        let checked = unknown.map_or(checked, |error| Err(format!("readings: {error}")));
         checked.map_err(InvalidRouting::about("endpoint", &endpoint.name))
     })
 }

@@ -1,4 +1,5 @@
-//! InfluxDB's line protocol over HTTP: one point for each message, with the values of its JSON body as fields.
+//! InfluxDB's line protocol over HTTP: one point for each message, with the values of its body as fields, or one for
+//! each reading.
 
 pub(crate) mod line;
 

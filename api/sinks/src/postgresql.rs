@@ -64,7 +64,7 @@ impl Settings {
             .await
             .map_err(|error| sink.failure(&error))?;
         if let Some(names) = obstacles.names.filter(|_| !obstacles.is_readable) {
-            report.warn(Step::Right, read_requirement(&names), &[]);
+            report.warn(Step::Right, read_requirement(&sink.table, &names), &[]);
         }
         report.skip(
             Step::Message,
@@ -137,7 +137,11 @@ impl Postgres {
             Err(error) => return Err(self.failure(&error)),
         };
         let mut verdicts = self.bisector.record_verdict(batch.len(), Verdict::Accepted);
-        if count < batch.len() as u64 {
+        let rows: usize = batch
+            .iter()
+            .map(|it| it.readings().map_or(1, <[_]>::len))
+            .sum();
+        if count < rows as u64 {
             self.mark_skipped(batch, &mut verdicts).await?;
         }
         Ok(verdicts)
@@ -159,7 +163,7 @@ impl Postgres {
         };
         let stored = self.table.stored(batch).await.map_err(|error| {
             let mut failure = self.failure(&error);
-            failure.reason += &format!("; {}", read_requirement(names));
+            failure.reason += &format!("; {}", read_requirement(&self.table, names));
             failure
         })?;
         for (verdict, message) in verdicts.iter_mut().zip(batch) {
@@ -180,10 +184,12 @@ impl Postgres {
     }
 }
 
-fn read_requirement(obstacles: &str) -> String {
+fn read_requirement(table: &Table, obstacles: &str) -> String {
+    let (last, others) = table.key_columns().1.split_last().unwrap_or((&"", &[]));
     format!(
         "{obstacles} can skip rows; to distinguish those from duplicates, the user needs \
-         SELECT on hub, partition, sequence and enqueued_at of all rows"
+         SELECT on {} and {last} of all rows",
+        others.join(", ")
     )
 }
 

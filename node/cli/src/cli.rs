@@ -16,6 +16,7 @@ mod confirm;
 mod consumer_group;
 mod context;
 mod dashboard;
+mod decoder;
 mod dev;
 mod device;
 mod endpoint;
@@ -49,6 +50,7 @@ mod profile;
 mod provisioning;
 mod query;
 mod registration;
+mod report;
 mod rescue;
 mod restore;
 mod retained;
@@ -124,6 +126,8 @@ enum Command {
     Telemetry(telemetry::TelemetryArgs),
     Fleet(fleet::FleetArgs),
     Measurement(measurement::MeasurementArgs),
+    Decoder(decoder::DecoderArgs),
+    Report(Box<report::ReportArgs>),
     Events(events::EventsArgs),
     ConsumerGroup(consumer_group::ConsumerGroupArgs),
     Kafka(kafka::KafkaArgs),
@@ -205,6 +209,8 @@ impl Cli {
             Command::Telemetry(args) => block_on(args.execute()),
             Command::Fleet(args) => block_on(args.execute()),
             Command::Measurement(args) => block_on(args.execute()),
+            Command::Decoder(args) => block_on(args.execute()),
+            Command::Report(args) => block_on(args.execute()),
             Command::Events(args) => block_on(args.execute()),
             Command::ConsumerGroup(args) => block_on(args.execute()),
             Command::Kafka(args) => block_on(args.execute()),

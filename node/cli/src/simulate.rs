@@ -171,6 +171,14 @@ impl Fleet {
         self.devices.spawn(device.with_room(room).run());
         Ok(())
     }
+
+    /// Runs a task for as long as the devices.
+    pub(crate) fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        self.devices.spawn(async move {
+            task.await;
+            Ok(())
+        });
+    }
 }
 
 /// Runs the plan against a hub.

@@ -35,7 +35,7 @@ pub(crate) fn time(time: impl Display) -> String {
 /// terminal.
 pub(crate) fn event_time(time: &str, piped: &str) -> String {
     match time.get(..23) {
-        Some(time) if is_terminal() => format!("{time}Z"),
+        Some(start) if is_terminal() && time.ends_with('Z') => format!("{start}Z"),
         _ => piped.to_owned(),
     }
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 use roost::clock;
 use roost_model::Timestamp;
 use roost_model::duration::{self, InvalidDuration};
-use roost_model::time::InvalidTime;
+use roost_model::telemetry::StepLength;
+use roost_model::time::{InvalidTime, Zone};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -14,6 +15,47 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 enum Direction {
     Past,
     Future,
+}
+
+/// The start or the end of a range of telemetry.
+#[derive(Debug, Clone)]
+pub(crate) struct Bound {
+    text: String,
+    pub(crate) time: Timestamp,
+}
+
+impl Bound {
+    /// As [`time()`].
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        Ok(Self {
+            time: time(text)?,
+            text: text.trim().to_owned(),
+        })
+    }
+
+    /// Formats the time for the API. The epoch is `0`, because `to_iso` would make it "never", which the API refuses.
+    pub(crate) fn exact(&self) -> String {
+        if self.time.is_never() {
+            "0".to_owned()
+        } else {
+            self.time.to_iso()
+        }
+    }
+
+    /// Like [`Bound::exact`], but keeps a date or an offset, which the hub relates to the zone of a report.
+    pub(crate) fn local(&self) -> String {
+        let is_understood = Zone::default().parse_bound(&self.text).is_ok();
+        if is_understood {
+            self.text.clone()
+        } else {
+            self.exact()
+        }
+    }
+}
+
+/// Checks the length of a step, which the hub parses again.
+pub(crate) fn step(text: &str) -> Result<String, String> {
+    text.parse::<StepLength>().map(|_| text.trim().to_owned())
 }
 
 /// Parses ISO 8601 with a time zone, a date (midnight UTC), Unix milliseconds, `now`, a duration before now, or a time

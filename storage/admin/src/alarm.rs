@@ -179,6 +179,10 @@ pub struct Alarm {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub sensor_time: Option<String>,
+    /// The unit that the measurement had when the alarm was raised.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub unit: Option<String>,
     /// The field that has stopped.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

@@ -58,6 +58,14 @@ pub struct FleetValue {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub module_id: Option<String>,
+    /// Present if a newer reading of a measurement is invalid: its time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub invalid_time: Option<String>,
+    /// Why that reading is invalid, in words that follow the measurement's name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub invalid_cause: Option<String>,
 }
 
 impl FleetDevice {
@@ -72,14 +80,30 @@ impl FleetDevice {
         ];
         let mut columns = Vec::from(fixed.map(str::to_owned));
         columns.extend((!measurements.is_empty()).then(|| "sensor".to_owned()));
-        for name in fields.iter().chain(measurements) {
+        let readings = measurements.iter().map(|name| {
+            if fields.contains(name) {
+                format!("measurement('{name}')")
+            } else {
+                name.clone()
+            }
+        });
+        let readings = Vec::from_iter(readings);
+        for name in fields.iter().chain(&readings) {
             columns.extend([name.clone(), format!("{name} (time)")]);
         }
+        // Programs read the earlier columns by position.
+        columns.extend(readings.iter().map(|name| format!("{name} (unit)")));
+        columns.extend((!measurements.is_empty()).then(|| "tags.label".to_owned()));
         columns
     }
 
-    /// Returns the row's value in each of the [columns](FleetDevice::columns).
-    pub fn cells(&self, fields: &[String], measurements: &[String]) -> Vec<Value> {
+    /// Returns the row's value in each of the [columns](FleetDevice::columns). `units` has one for each measurement.
+    pub fn cells(
+        &self,
+        fields: &[String],
+        measurements: &[String],
+        units: &[String],
+    ) -> Vec<Value> {
         let text = |text: &Option<String>| json!(text.as_deref().unwrap_or_default());
         let mut cells = vec![json!(self.device_id), text(&self.last_message_time)];
         cells.extend(
@@ -96,6 +120,8 @@ impl FleetDevice {
                 [it.value.clone(), json!(it.time)]
             }));
         }
+        cells.extend(units.iter().map(|unit| json!(unit)));
+        cells.extend((!measurements.is_empty()).then(|| text(&self.label)));
         cells
     }
 

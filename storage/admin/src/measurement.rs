@@ -1,8 +1,7 @@
-//! The documents of `/measurements`, and of a device's readings.
+//! The documents of `/measurements`.
 
 use roost_model::telemetry as model;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use utoipa::ToSchema;
 
 use crate::non_empty;
@@ -45,7 +44,7 @@ pub struct MeasurementSource {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub topic: Option<String>,
-    /// The name of a field without its topic, such as `{sensor}.Temperature`. Without one, the value is the whole body.
+    /// The name of a field without its topic, such as `{sensor}.Temperature` or `Power[{sensor}]`. Without one, the value is the whole body.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub path: Option<String>,
@@ -69,6 +68,22 @@ pub struct MeasurementSource {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub offset: Option<f64>,
+    /// The last part of each sensor's name, which keeps this source's readings apart from another's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub name: Option<String>,
+    /// A condition such as `$item.ok = true`. Unless it is true, the value is left to later sources.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub when: Option<String>,
+    /// An expression such as `$value * $item.amps`, which replaces the value before `scale`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub value: Option<String>,
+    /// The zone of times that have no offset, such as `Europe/Berlin`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub time_zone: Option<String>,
 }
 
 /// What a definition reads in the last messages of a sample of the devices.
@@ -82,6 +97,21 @@ pub struct MeasurementPreview {
     pub sources: Vec<SourcePreview>,
     /// Sources for similar fields that the definition does not read, in the order in which they should be added.
     pub proposals: Vec<SourceProposal>,
+    #[serde(default)]
+    pub warnings: Vec<PreviewWarning>,
+}
+
+/// A reason why a definition may give wrong or missing readings.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PreviewWarning {
+    pub text: String,
+    /// The options of `roost measurement set` that would settle it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub options: Option<String>,
+    /// Whether proposed sources should not be saved without a person's decision.
+    pub blocking: bool,
 }
 
 /// What one source reads.
@@ -96,6 +126,13 @@ pub struct SourcePreview {
     pub max: Option<f64>,
     /// The number of invalid readings.
     pub invalid: u64,
+    /// Where the readings' times come from: `own`, `arrival` or `mixed`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub clock: Option<String>,
+    /// The paths of some unused members around the values.
+    #[serde(default)]
+    pub neighbours: Vec<String>,
 }
 
 /// A source that could be added.
@@ -109,48 +146,6 @@ pub struct SourceProposal {
     pub sensors: Vec<String>,
     pub min: Option<f64>,
     pub max: Option<f64>,
-}
-
-/// A page of a device's readings. Pages follow the arrival of messages, so a step can recur on the next one.
-#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct ReadingPage {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub unit: Option<String>,
-    /// Newest first.
-    pub readings: Vec<Reading>,
-    /// The number of invalid readings, which are not listed.
-    pub invalid: u64,
-    /// Continues with earlier messages; `null` at their end.
-    pub cursor: Option<String>,
-}
-
-/// A reading, or with `step` the aggregates of a sensor's readings in one step.
-#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct Reading {
-    /// Absent for a device's only sensor.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub sensor: Option<String>,
-    /// The reading's own time, or else that of its arrival. With `step`, the start of the step.
-    pub time: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub value: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub avg: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub min: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub max: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub count: Option<u64>,
 }
 
 impl Measurement {
@@ -188,6 +183,10 @@ impl From<model::Source> for MeasurementSource {
             except: Some(source.except).filter(|names| !names.is_empty()),
             scale: source.scale,
             offset: source.offset,
+            name: non_empty(source.name),
+            when: non_empty(source.when.as_str()),
+            value: non_empty(source.value.as_str()),
+            time_zone: non_empty(source.time_zone.as_str()),
         }
     }
 }
@@ -202,6 +201,10 @@ impl From<MeasurementSource> for model::Source {
             except: source.except.unwrap_or_default(),
             scale: source.scale,
             offset: source.offset,
+            name: source.name.unwrap_or_default(),
+            when: source.when.unwrap_or_default().into(),
+            value: source.value.unwrap_or_default().into(),
+            time_zone: source.time_zone.unwrap_or_default().into(),
         }
     }
 }
@@ -225,7 +228,16 @@ impl MeasurementPreview {
                 max,
             }
         });
+        let warnings = preview
+            .warnings(&query.measurement)
+            .into_iter()
+            .map(|it| PreviewWarning {
+                text: it.text,
+                options: non_empty(it.options),
+                blocking: it.is_blocking,
+            });
         Self {
+            warnings: warnings.collect(),
             sampled_devices: preview.sampled_devices,
             devices: preview.devices() as u32,
             proposals: proposals.collect(),
@@ -236,55 +248,20 @@ impl MeasurementPreview {
 
 impl From<model::SourceSummary> for SourcePreview {
     fn from(summary: model::SourceSummary) -> Self {
+        let clock = match summary.clocks() {
+            (true, false) => "own",
+            (false, true) => "arrival",
+            (true, true) => "mixed",
+            (false, false) => "",
+        };
         Self {
+            clock: non_empty(clock),
+            neighbours: summary.neighbours().map(str::to_owned).collect(),
             devices: summary.devices.len() as u32,
             sensors: Vec::from_iter(summary.sensors),
             min: summary.stats.map(|stats| stats.min),
             max: summary.stats.map(|stats| stats.max),
             invalid: summary.invalid,
         }
-    }
-}
-
-impl Reading {
-    pub fn new(
-        time: String,
-        sensor: Option<String>,
-        stats: model::ReadingStats,
-        is_step: bool,
-    ) -> Self {
-        Self {
-            sensor,
-            time,
-            value: (!is_step).then_some(stats.min),
-            avg: is_step.then(|| stats.mean()),
-            min: is_step.then_some(stats.min),
-            max: is_step.then_some(stats.max),
-            count: is_step.then_some(stats.count),
-        }
-    }
-
-    /// Returns the names of the [cells](Reading::cells).
-    pub fn columns(is_step: bool) -> &'static [&'static str] {
-        if is_step {
-            &["sensor", "time", "avg", "min", "max", "count"]
-        } else {
-            &["sensor", "time", "value"]
-        }
-    }
-
-    pub fn cells(&self) -> Vec<Value> {
-        let mut cells = vec![
-            json!(self.sensor.as_deref().unwrap_or_default()),
-            json!(self.time),
-        ];
-        cells.extend(
-            [self.value, self.avg, self.min, self.max]
-                .into_iter()
-                .flatten()
-                .map(Value::from),
-        );
-        cells.extend(self.count.map(Value::from));
-        cells
     }
 }

@@ -68,6 +68,8 @@ pub enum ClearReason {
     ClearedManually,
     /// No message has met the condition for the rule's `clearAfter`.
     Expired,
+    /// The alarm does not meet its rule under a changed measurement or decoder. Since level 11.
+    MeasurementChanged,
 }
 
 /// The numbers of devices that a rule applies to.
@@ -92,6 +94,7 @@ impl ClearReason {
             Self::ConditionCleared => "conditionCleared",
             Self::ClearedManually => "clearedManually",
             Self::Expired => "expired",
+            Self::MeasurementChanged => "measurementChanged",
         }
     }
 }

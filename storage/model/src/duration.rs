@@ -8,6 +8,8 @@ use std::time::Duration;
 use humantime_serde::re::humantime::{self, format_duration};
 use serde::{Deserializer, Serializer, de};
 
+const DAY_SECONDS: u64 = 86_400;
+
 /// A duration parse error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidDuration {
@@ -64,9 +66,16 @@ pub fn parse(text: &str) -> Result<Duration, InvalidDuration> {
     })
 }
 
-/// Formats a duration as [`parse`] reads it.
+/// Formats a duration as [`parse`] reads it. The largest unit is the day, because months and years are not whole days.
 pub fn to_text(duration: Duration) -> String {
-    format_duration(duration).to_string()
+    let days = duration.as_secs() / DAY_SECONDS;
+    let rest = duration - Duration::from_secs(days * DAY_SECONDS);
+    let unit = if days == 1 { "day" } else { "days" };
+    match days {
+        0 => format_duration(rest).to_string(),
+        _ if rest.is_zero() => format!("{days}{unit}"),
+        _ => format!("{days}{unit} {}", format_duration(rest)),
+    }
 }
 
 /// Formats an estimate in one unit, such as `16 hours`.
@@ -76,7 +85,7 @@ pub fn to_rough_text(duration: Duration) -> String {
         seconds @ ..120 => format!("{seconds} seconds"),
         seconds @ ..7200 => format!("{} minutes", seconds / 60),
         seconds @ ..172_800 => format!("{} hours", seconds / 3600),
-        seconds => format!("{} days", seconds / 86_400),
+        seconds => format!("{} days", seconds / DAY_SECONDS),
     }
 }
 
@@ -106,7 +115,7 @@ fn replace_ambiguous_unit(text: &str, unit: &str) -> Option<String> {
 /// # Errors
 /// Propagates the serializer's error.
 pub fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(&format_duration(*duration))
+    serializer.serialize_str(&to_text(*duration))
 }
 
 /// Deserializes a duration from a string.
@@ -250,7 +259,21 @@ mod tests {
     fn formatted_durations_round_trip() {
         for seconds in [0, 1, 59, 3600, 86_400, 2_630_016, 31_557_600, 40_000_000] {
             let duration = Duration::from_secs(seconds);
-            assert_eq!(parse(&format_duration(duration).to_string()), Ok(duration));
+            assert_eq!(parse(&to_text(duration)), Ok(duration));
+        }
+    }
+
+    #[test]
+    fn the_largest_printed_unit_is_the_day() {
+        for (given, expected) in [
+            ("800d", "800days"),
+            ("1year", "365days 6h"),
+            ("24h", "1day"),
+            ("90m", "1h 30m"),
+            ("0s", "0s"),
+        ] {
+            let age = parse(given).unwrap();
+            assert_eq!(json!(Settings { age }), json!({"age": expected}));
         }
     }
 }

@@ -11,7 +11,7 @@ pub(crate) use counter::number_type;
 pub use counter::{
     ConnectionEpoch, Generation, HubId, Incarnation, InvalidNumber, NodeId, PartitionId,
 };
-pub use device::{DeviceId, InvalidId, ModuleId};
+pub use device::{DEVICE_PLACEHOLDER, DeviceId, InvalidId, ModuleId, with_device};
 pub use hub::{HubName, InvalidHubName};
 pub use identity::{Identity, NoNewId};
 

@@ -21,14 +21,15 @@
 //! | [`x509`], [`grant`] | client certificates, their CAs, and a session's authorization |
 //! | [`sas`], [`connection_string`] | shared access signatures and the strings that carry keys |
 //! | [`query`] | the query language over twins |
-//! | [`routing`] | routes, endpoints and the language of their conditions |
+//! | [`body`] | the decoding of messages' bodies |
+//! | [`routing`], `condition` | routes and endpoints; the language of their conditions, which alarm rules share |
 //! | `headers`, `kafka` | an event's properties as message headers; ids and commits of Kafka consumer groups |
 //! | [`alarm`] | alarms, and the evaluation of messages by rules on values |
 //! | [`device_stream`] | ids, paths and summaries of device streams |
 //! | [`plain`] | logins, publishes and retained messages of plain MQTT devices |
 //! | [`digital_twin`] | the Plug and Play view of a twin |
 //! | [`history`], [`feed`], [`throttle`] | past connections, the operations feed, shares of rate limits |
-//! | [`telemetry`] | queries over a device's stored events, their fields and aggregates |
+//! | [`telemetry`] | queries over a device's stored events, their fields and aggregates; measurements and reports |
 //! | [`kv`] | key-value entries in partitions |
 //! | [`quota`], [`pool`] | the bounds of each kind of stored row; hubs' shares of a node's pools |
 //! | [`partition_hash`] | the mapping from devices to partitions |
@@ -44,9 +45,11 @@
 mod action;
 pub mod alarm;
 mod backoff;
+pub mod body;
 pub mod byte_size;
 pub mod channel;
 pub mod codec;
+mod condition;
 pub mod configuration;
 pub mod connection_string;
 pub mod credential;

@@ -45,7 +45,7 @@ pub fn is_same(one: &str, other: &str) -> bool {
 
 fn normalize(name: &str) -> String {
     let letters = name.chars().filter(|c| c.is_alphanumeric());
-    letters.map(|c| c.to_ascii_lowercase()).collect()
+    letters.flat_map(char::to_lowercase).collect()
 }
 
 // === impl Reach ===
@@ -169,7 +169,7 @@ mod tests {
             assert_eq!(nearest(&long, [long.as_str()], reach), None);
             assert_eq!(nearest(&long[1..], [&long[1..]], reach), Some(&long[1..]));
         }
-        assert!(is_same("Primary_Key", "primaryKey"));
+        assert!(is_same("Primary_Key", "primaryKey") && is_same("КУХНЯ", "Кухня"));
         assert!(!is_same("primaryKeys", "primaryKey"));
     }
 }

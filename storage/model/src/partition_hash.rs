@@ -16,6 +16,20 @@ pub fn partition_of(device: &DeviceId, count: u16) -> PartitionId {
     let (first, second) = lookup3(key.as_bytes());
     let folded = (first ^ second) as u16 as i16;
     let logical = (i32::from(folded) % LOGICAL_PARTITIONS).abs();
+    physical(logical, count)
+}
+
+/// Returns the partitions among `former` whose devices can be in `partition` among `count`. One may be repeated.
+pub(crate) fn overlapping(
+    partition: PartitionId,
+    count: u16,
+    former: u16,
+) -> impl Iterator<Item = PartitionId> {
+    let own = (0..LOGICAL_PARTITIONS).filter(move |logical| physical(*logical, count) == partition);
+    own.map(move |logical| physical(logical, former))
+}
+
+fn physical(logical: i32, count: u16) -> PartitionId {
     let count = i32::from(count.max(1));
     // `remainder` of the partitions hold one logical partition more than the others.
     let width = LOGICAL_PARTITIONS / count;

@@ -14,9 +14,10 @@ use bincode::{Decode, Encode};
 
 pub use self::digest::PublishDigest;
 pub use self::password::{InvalidPasswordHash, PasswordHash};
-pub(crate) use self::publish::is_notice_delivery;
 pub use self::publish::{Publish, TOPIC_PROPERTY};
+pub(crate) use self::publish::{RETAINED, is_notice_delivery};
 pub use self::receipt::ReceiptRequest;
+pub(crate) use self::rules::check_filter;
 pub use self::rules::{PublishRules, TopicNames, is_reserved_level, topic_matches};
 pub use self::selection::{EventSelection, visit_index_keys};
 pub use self::topic_range::{RetainedCursor, RetainedPage, TopicRange};

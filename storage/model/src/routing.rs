@@ -6,27 +6,26 @@
 //!                                                   Record ──► Message
 //! ```
 
-mod body;
-mod condition;
 mod document;
 mod endpoint;
 mod endpoint_lists;
 mod intent;
 mod lenient;
 mod message;
+mod readings;
 mod revise;
 mod route;
+mod routed_reading;
 mod routes;
 mod sample;
 mod secret;
 mod selector;
 mod state;
-mod twin_use;
+mod unreadable;
 mod worker;
 
-pub use body::{UnreadableBody, escaped_units, replace_lone_surrogates};
-pub(crate) use condition::{AlarmCondition, AlarmOperand, Input};
-pub use condition::{Condition, InvalidCondition, Place, Subject, Truth};
+pub use crate::body::{escaped_units, replace_lone_surrogates};
+pub use crate::condition::{Condition, InvalidCondition, Place, Subject, Truth, TwinUse};
 pub use document::{InvalidRouting, Routing};
 pub use endpoint::{ConnectionParts, Encoding, Endpoint, EndpointType, FileSettings};
 pub use endpoint_lists::Endpoints;
@@ -35,11 +34,12 @@ pub(crate) use intent::describe_mistake;
 pub use message::{Message, RoutedMessage, twin_for_conditions};
 pub use revise::HubRouting;
 pub use route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteInput, RouteSource};
+pub use routed_reading::RoutedReading;
 pub use routes::Routes;
 pub use sample::Sample;
 pub use secret::{MASK, Secret};
 pub use selector::Selector;
-pub use twin_use::TwinUse;
+pub use unreadable::UnreadableBody;
 pub use worker::{
     Failure, FailureKind, Health, RouteWorkerId, RouteWorkerRecord, RouteWorkerStart, Seal,
     SetAside,

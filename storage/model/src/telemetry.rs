@@ -1,4 +1,4 @@
-//! Queries over the stored events of a device: which events match, their fields, and aggregates of those.
+//! Queries over stored events: which events match, their fields and readings, and aggregates of those.
 
 mod csv;
 mod fields;
@@ -6,23 +6,28 @@ mod fleet;
 mod items;
 mod latest;
 mod measurement;
-mod number;
 mod query;
+mod report;
 mod series;
 
+pub use crate::condition::Formula;
 pub use csv::{csv_cell, spreadsheet_cell, spreadsheet_file};
-pub use fields::{DEVICE_PLACEHOLDER, Fields};
+pub use fields::Fields;
 pub use fleet::{
     FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, FleetValue, OpenAlarms, SensorRow,
 };
 pub use latest::LatestValues;
-pub(crate) use measurement::plausible_time;
 pub use measurement::{
-    InvalidReading, MAX_SENSOR_LEAD, Measurement, MeasurementPreview, PreviewQuery, Proposal,
-    ReadingHistory, ReadingStats, SensorReading, Source, SourceSummary,
+    Clock, DecoderPreview, Definitions, InvalidReading, MAX_SENSOR_LEAD, MAX_SKEW, Measurement,
+    MeasurementPreview, Parsed, PreviewQuery, PreviewWarning, Proposal, ReadingHistory,
+    ReadingStats, SensorReading, Source, SourceSummary,
 };
-pub use number::number_in;
+pub(crate) use measurement::{Envelope, plausible_time};
 pub use query::{EventQuery, ScanSummary};
+pub use report::{
+    Aggregate, DeviceReadings, GroupKey, Omission, ReadingQuery, Report, ReportRow, StepLength,
+    Steps,
+};
 pub use series::{Aggregates, Series};
 pub use series::{ExactIntegers, ExactSeries};
 

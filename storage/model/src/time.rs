@@ -1,6 +1,7 @@
 //! Timestamps. This module never reads a clock.
 
 mod strict;
+mod zone;
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,6 +14,7 @@ use jiff::tz::Offset;
 use thiserror::Error;
 
 pub use self::strict::InvalidTime;
+pub use self::zone::Zone;
 use crate::excerpt::shorten;
 
 /// How IoT Hub prints "never" in identity documents (.NET's `DateTime.MinValue`).
@@ -176,7 +178,7 @@ fn parse_date_time(text: &str) -> Result<(DateTime, Option<Offset>), InvalidTime
 }
 
 /// Parses `Z`, `±hh`, `±hhmm` or `±hh:mm`.
-pub(crate) fn parse_offset(text: &str) -> Result<Offset, InvalidTimestamp> {
+fn parse_offset(text: &str) -> Result<Offset, InvalidTimestamp> {
     if text.eq_ignore_ascii_case("Z") {
         return Ok(Offset::UTC);
     }

@@ -8,14 +8,15 @@ mod values;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use roost_model::alarm::Severity;
+use roost_model::body::{Decoders, number_in};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::page::SortedPage;
 use roost_model::telemetry::{
-    Fields, FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, Measurement,
-    MeasurementPreview, OpenAlarms, PreviewQuery, SensorRow, number_in,
+    Fields, FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, Measurement, OpenAlarms,
+    SensorRow,
 };
 use roost_model::twin::{TwinSection, ValueRef};
-use roost_model::{DeviceId, Identity, Timestamp};
+use roost_model::{DeviceId, Identity, Record, Timestamp};
 use serde_json::Value as Json;
 
 use self::row::{Cell, Column, Row};
@@ -31,6 +32,8 @@ const SAMPLED_MESSAGES: usize = 16;
 /// The same for the preview of a measurement.
 const PREVIEW_DEVICES: usize = 1000;
 const PREVIEW_MESSAGES: usize = 32;
+/// With fewer devices, a preview reads up to this many messages of each, so that it sees all sensors of a gateway twice.
+const MAX_PREVIEW_MESSAGES: usize = 4 * Measurement::MAX_SENSORS;
 
 /// The open alarms of each device, by sensor.
 type AlarmCounts = HashMap<DeviceId, BTreeMap<String, OpenAlarms>>;
@@ -42,6 +45,8 @@ pub struct FleetTable {
     caches: [LatestCache; 2],
     /// Those of recent conditions, the newest first.
     selections: Vec<Selection>,
+    /// The hub's decoders, which the owner keeps current.
+    pub decoders: Decoders,
 }
 
 impl FleetTable {
@@ -64,13 +69,13 @@ impl FleetTable {
         let mut columns = Vec::new();
         let values = &mut self.caches[usize::from(!measurements.is_empty())];
         if !wanted.is_empty() {
-            columns = values.prepare(reader, &wanted);
+            columns = values.prepare(reader, &wanted, &self.decoders);
             page.is_complete =
                 Self::read_values(values, reader, &mut selection, &columns, may_continue)?;
         }
         if query.lists_fields {
             for member in selection.sample(SAMPLED_DEVICES) {
-                for (name, numbers) in recent_numbers(reader, member)? {
+                for (name, numbers) in recent_numbers(reader, member, &self.decoders)? {
                     page.add_field(
                         name,
                         FleetField {
@@ -87,36 +92,37 @@ impl FleetTable {
         Ok(page)
     }
 
-    /// Tries a measurement on the last messages of a sample of the devices, while `may_continue` allows. Blocks on the disk.
+    /// Visits the last messages of a sample of the devices that meet a condition, while `visit` returns `true`. Blocks on
+    /// the disk.
     ///
     /// # Errors
     /// As [`FleetTable::query`].
-    pub fn preview(
+    pub fn sample(
         &mut self,
         reader: &Reader,
-        query: &PreviewQuery,
+        condition: &str,
         now: Timestamp,
-        may_continue: &dyn Fn() -> bool,
-    ) -> Result<MeasurementPreview, PartitionError> {
+        mut visit: impl FnMut(&DeviceId, &[(Timestamp, Record)]) -> bool,
+    ) -> Result<(), PartitionError> {
         let devices = FleetQuery {
-            condition: query.condition.clone(),
+            condition: condition.to_owned(),
             ..FleetQuery::default()
         };
         let selection = self.take_selection(reader, &devices, now)?;
         let mut sample = Vec::from_iter(selection.sample(PREVIEW_DEVICES).enumerate());
         // In this order, a sample that is cut short is still spread over all ids.
         sample.sort_by_key(|(index, _)| index.reverse_bits());
-        let mut preview = MeasurementPreview::new(query);
+        let count =
+            (PREVIEW_DEVICES * PREVIEW_MESSAGES / sample.len().max(1)).min(MAX_PREVIEW_MESSAGES);
         for (_, member) in sample {
-            let mut messages = reader.recent_messages(&member.id, PREVIEW_MESSAGES)?;
+            let mut messages = reader.recent_messages(&member.id, count)?;
             messages.retain(|(at, record)| member.created.precedes(record.generation(), *at));
-            preview.add_device(query, &member.id, &messages);
-            if !may_continue() {
+            if !visit(&member.id, &messages) {
                 break;
             }
         }
         self.keep_selection(&devices, selection);
-        Ok(preview)
+        Ok(())
     }
 
     /// Returns the fields of a sample of the devices whose numbers have both risen and fallen. With too few messages to
@@ -133,7 +139,7 @@ impl FleetTable {
         let selection = self.take_selection(reader, query, now)?;
         let mut varying = BTreeSet::new();
         for member in selection.sample(SAMPLED_DEVICES) {
-            for (name, numbers) in recent_numbers(reader, member)? {
+            for (name, numbers) in recent_numbers(reader, member, &self.decoders)? {
                 let is_monotonic = numbers.is_sorted() || numbers.iter().rev().is_sorted();
                 let has_fraction = numbers.len() < 3 && numbers.iter().any(|it| it.fract() != 0.0);
                 varying.extend((!is_monotonic || has_fraction).then_some(name));
@@ -266,8 +272,9 @@ impl FleetTable {
             }
         }
         page.map(|(member, sensor, alarms)| {
-            let values =
-                (0..columns.len()).map(|index| cell(member, sensor, index).map(Cell::to_value));
+            let cached = values.row(&member.id);
+            let values = (0..columns.len())
+                .map(|index| Some(cached?.to_value(cell(member, sensor, index)?)));
             let row = FleetRow {
                 device: member.id.clone(),
                 last_message_at: last_message_at(member),
@@ -336,13 +343,12 @@ fn add_labels(reader: &Reader, page: &mut SortedPage<SensorRow>) -> Result<(), P
 fn recent_numbers(
     reader: &Reader,
     member: &Member,
+    decoders: &Decoders,
 ) -> Result<BTreeMap<String, Vec<f64>>, PartitionError> {
     let mut all = BTreeMap::<String, Vec<f64>>::new();
     for (_, record) in reader.recent_messages(&member.id, SAMPLED_MESSAGES)? {
-        if let Ok(event) = record.event()
-            && let Some(fields) = Fields::with_non_finite(&event)
-        {
-            for (name, value) in fields.with_placeholder(member.id.as_str()).to_map() {
+        if let Ok(fields) = Fields::of(&record, decoders) {
+            for (name, value) in fields.with_placeholder().to_columns() {
                 all.entry(name).or_default().extend(number_in(&value));
             }
         }

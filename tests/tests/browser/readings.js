@@ -212,7 +212,7 @@ module.exports = {
     await fill(tab, { [relabel]: true });
     await tab.push("Dry run");
     await submitRefused(tab, "Save", {}, force);
-    await tab.getByRole("alert").getByText(/would change for alarm rule hot.*Open alarms of hot: 1/).waitFor();
+    await tab.getByRole("alert").getByText(/would change for alarm rule hot.*The rule hot has 1 open alarm/).waitFor();
     await auditBothWidths(tab, "a refused change");
     assert.deepEqual(await hub.call("GET", "/measurements/heat"), stored);
     await fill(tab, { [force]: true });

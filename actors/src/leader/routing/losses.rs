@@ -119,7 +119,9 @@ async fn count_abandoned(
         return Ok(None);
     };
     let mut workers = routing.routed_endpoints(leadership.level());
-    let end = match workers.find(|(.., it)| it.name.eq_ignore_ascii_case(&history.endpoint)) {
+    let successor = workers.find(|(.., it)| it.name.eq_ignore_ascii_case(&history.endpoint));
+    let readings = successor.map_or(&[][..], |(.., it)| &it.readings.0);
+    let end = match successor {
         Some((start, ..)) => {
             read(leadership, move |it| it.sequence_at_or_after(start.from)).await?
         }
@@ -133,7 +135,7 @@ async fn count_abandoned(
             continue;
         }
         let range = cursor..end.min(rules.events.end);
-        let page = pages::select(leadership, &rules, range, END).await?;
+        let page = pages::select(leadership, (&rules, readings), range, END).await?;
         let missing = page.missing.into_iter().chain([cursor..page.covers.start]);
         count += missing
             .map(|range| count_events(leadership, range))

@@ -4,8 +4,10 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use roost_model::routing::{Failure, Message, RoutedMessage, twin_for_conditions};
-use roost_model::{PartitionId, SequenceNumber, StoredBatch};
+use roost_model::body::decoded_size;
+use roost_model::routing::{Failure, FailureKind, Message, RoutedMessage, twin_for_conditions};
+use roost_model::telemetry::Definitions;
+use roost_model::{PartitionId, Record, SequenceNumber, StoredBatch};
 use roost_partition::{PartitionError, Reader};
 use serde_json::Value as Json;
 
@@ -16,6 +18,8 @@ use crate::leader::Leadership;
 /// A page ends with the batch that reaches either limit.
 const PAGE_EVENTS: usize = 4096;
 const PAGE_BYTES: usize = 512 << 10;
+/// A page ends early if its bodies inflate to this size.
+const INFLATED_BYTES: usize = 2 << 20;
 /// A selection ends once it reaches this size. Enrichments can make it much larger than its page.
 const SELECTION_BYTES: usize = 1 << 20;
 /// The number of twins that are cached while one page is evaluated.
@@ -26,7 +30,8 @@ const CACHED_TWINS: usize = 64;
 pub(super) struct Page {
     /// The page's range of events. It starts later than requested if retention has removed events.
     covers: Range<SequenceNumber>,
-    messages: Vec<Arc<Message>>,
+    messages: Vec<(Arc<Message>, Record)>,
+    definitions: Arc<Definitions>,
 }
 
 /// The messages of a page that one endpoint gets.
@@ -42,17 +47,24 @@ pub(super) struct Selection {
 }
 
 /// Selects an endpoint's messages from the first page of `range`. Conditions that evaluate to undefined are counted
-/// only for events at or after `counted_to`.
+/// only for events at or after `counted_to`. With `readings`, the messages have the readings of those measurements.
 pub(super) async fn select(
     leadership: &Leadership,
-    rules: &Rules,
+    (rules, readings): (&Rules, &[String]),
     range: Range<SequenceNumber>,
     counted_to: SequenceNumber,
 ) -> Result<Selection, Failure> {
     let page = page_at(leadership, range.start).await?;
-    let rules = rules.clone();
+    if let Some(name) = readings
+        .iter()
+        .find(|it| !page.definitions.measurements.contains_key(*it))
+    {
+        let reason = format!("there is no measurement {name}");
+        return Err(Failure::new(FailureKind::InternalError, reason));
+    }
+    let (rules, readings) = (rules.clone(), readings.to_vec());
     read(leadership, move |reader| {
-        page.select(&rules, range, counted_to, reader)
+        page.select((&rules, &readings), range, counted_to, reader)
     })
     .await
 }
@@ -62,7 +74,11 @@ async fn page_at(leadership: &Leadership, from: SequenceNumber) -> Result<Arc<Pa
         return Page::read(leadership, from).await;
     }
     let mut newest = leadership.state.route_workers.newest_page.lock().await;
-    match newest.as_ref().filter(|page| page.covers.contains(&from)) {
+    let definitions = leadership.context.definitions();
+    let is_current = |page: &&Arc<Page>| {
+        page.covers.contains(&from) && Arc::ptr_eq(&page.definitions, &definitions)
+    };
+    match newest.as_ref().filter(is_current) {
         Some(page) => Ok(Arc::clone(page)),
         None => Ok(Arc::clone(
             newest.insert(Page::read(leadership, from).await?),
@@ -72,7 +88,7 @@ async fn page_at(leadership: &Leadership, from: SequenceNumber) -> Result<Arc<Pa
 
 impl Page {
     async fn read(leadership: &Leadership, from: SequenceNumber) -> Result<Arc<Page>, Failure> {
-        let partition = leadership.partition();
+        let (partition, definitions) = (leadership.partition(), leadership.context.definitions());
         let page = read(leadership, move |reader| {
             let end = reader.bounds().next;
             let batches = reader.events(from, PAGE_EVENTS, PAGE_BYTES)?;
@@ -84,17 +100,19 @@ impl Page {
                 .last()
                 .map_or(end, |batch| batch.header.next_sequence());
             let begin = reader.bounds().begin.min(first).max(from);
-            Ok(decode(partition, &batches).map(|messages| Page {
+            let mut page = Page {
                 covers: begin..end.max(begin),
-                messages,
-            }))
+                messages: Vec::new(),
+                definitions,
+            };
+            Ok(page.decode(partition, &batches).map(|()| page))
         });
         page.await?.map(Arc::new)
     }
 
     fn select(
         &self,
-        rules: &Rules,
+        (rules, readings): (&Rules, &[String]),
         range: Range<SequenceNumber>,
         counted_to: SequenceNumber,
         reader: &Reader,
@@ -110,10 +128,10 @@ impl Page {
         let mut twins = HashMap::<_, (Json, SequenceNumber)>::new();
         let mut expected = selection.covers.start;
         let mut bytes = 0;
-        for message in self
+        for (message, record) in self
             .messages
             .iter()
-            .filter(|one| (range.start..end).contains(&one.sequence))
+            .filter(|(one, _)| (range.start..end).contains(&one.sequence))
         {
             if expected < message.sequence {
                 selection.missing.push(expected..message.sequence);
@@ -141,6 +159,12 @@ impl Page {
                         .get_or_insert_with(|| (route.to_owned(), message.id()));
                 }
             });
+            let selected = match selected {
+                Some(it) if !readings.is_empty() => {
+                    it.into_readings(record, readings, &self.definitions)
+                }
+                other => other,
+            };
             bytes += selected.as_ref().map_or(0, RoutedMessage::size);
             selection.messages.extend(selected);
             if bytes >= SELECTION_BYTES {
@@ -153,16 +177,25 @@ impl Page {
         }
         Ok(selection)
     }
-}
 
-fn decode(partition: PartitionId, batches: &[StoredBatch]) -> Result<Vec<Arc<Message>>, Failure> {
-    let mut messages = Vec::new();
-    for batch in batches {
-        for record in batch {
-            let (sequence, record) = record.map_err(unreadable)?;
-            let message = Message::decode(partition, sequence, batch.header.enqueued_at, &record);
-            messages.push(Arc::new(message.map_err(unreadable)?));
+    fn decode(&mut self, partition: PartitionId, batches: &[StoredBatch]) -> Result<(), Failure> {
+        let mut inflated = 0;
+        for batch in batches {
+            for record in batch {
+                let (sequence, record) = record.map_err(unreadable)?;
+                if inflated >= INFLATED_BYTES {
+                    self.covers.end = sequence;
+                    return Ok(());
+                }
+                inflated += decoded_size(&record) - record.raw().len();
+                let message =
+                    Message::decode(partition, sequence, batch.header.enqueued_at, &record);
+                let message = message
+                    .map_err(unreadable)?
+                    .with_decoders(&record, &self.definitions.decoders);
+                self.messages.push((Arc::new(message), record));
+            }
         }
+        Ok(())
     }
-    Ok(messages)
 }

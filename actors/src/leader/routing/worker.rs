@@ -238,7 +238,9 @@ impl RouteWorker {
         range: Range<SequenceNumber>,
         predicate: impl Fn(SequenceNumber) -> bool,
     ) -> Result<Selection, Failure> {
-        let mut page = pages::select(&self.leadership, rules, range, self.counted_to).await?;
+        let readings = &self.destination.endpoint.readings.0;
+        let mut page =
+            pages::select(&self.leadership, (rules, readings), range, self.counted_to).await?;
         self.stop_if_outdated().await;
         for missing in page.missing.drain(..) {
             self.note_missing(missing);
@@ -272,30 +274,30 @@ impl RouteWorker {
         Ok(page)
     }
 
-    /// Returns the number of leading messages that are within the endpoint's size limit.
+    /// Returns the number of leading messages that the endpoint can get.
     pub(super) fn count_fitting(&self, messages: &[RoutedMessage]) -> usize {
-        match self.destination.endpoint.max_message_size_in_bytes {
-            Some(limit) => messages
-                .iter()
-                .take_while(|message| message.size() <= limit as usize)
-                .count(),
-            None => messages.len(),
-        }
+        messages
+            .iter()
+            .take_while(|message| self.obstacle(message).is_none())
+            .count()
     }
 
-    /// Returns whether the message is within the endpoint's size limit, and dead-letters it if not.
+    /// Returns whether the endpoint can get the message, and dead-letters it if not.
     pub(super) fn admit(&mut self, message: &RoutedMessage) -> bool {
-        match self.destination.endpoint.max_message_size_in_bytes {
-            Some(limit) if message.size() > limit as usize => {
-                let reason = format!(
-                    "the message has {} bytes, and maxMessageSizeInBytes is {limit}",
-                    message.size()
-                );
-                self.dead_letter(message, &reason);
-                false
-            }
-            _ => true,
+        let obstacle = self.obstacle(message);
+        obstacle
+            .inspect(|reason| self.dead_letter(message, reason))
+            .is_none()
+    }
+
+    fn obstacle(&self, message: &RoutedMessage) -> Option<String> {
+        if let Some(cause) = message.readings_fault() {
+            return Some(format!("it has no readings, because {cause}"));
         }
+        let limit = self.destination.endpoint.max_message_size_in_bytes?;
+        let size = message.size();
+        (size > limit as usize)
+            .then(|| format!("the message has {size} bytes, and maxMessageSizeInBytes is {limit}"))
     }
 
     /// Sends messages, connecting first if needed.

@@ -32,7 +32,11 @@ impl ServeAtLeader for InspectAlarmRule {
 impl ServeAtLeader for InspectMeasurementRule {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let Self(request, measurement) = self;
-        let mut rules = AlarmRules::default();
+        let decoders = leadership.context.stored::<AlarmRules>().decoders;
+        let mut rules = AlarmRules {
+            decoders,
+            ..AlarmRules::default()
+        };
         rules
             .measurements
             .extend(request.rule.measurement().zip(measurement.map(|it| *it)));

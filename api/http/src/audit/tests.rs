@@ -39,6 +39,7 @@ fn changes_and_reads_of_keys_are_audited() {
                     "/files/{path}",
                     "/configurations/{id}",
                     "/measurements/{name}",
+                    "/decoders/{name}",
                     "/applyConfigurationContent",
                     "/messages/retained",
                 ];

@@ -54,6 +54,7 @@ const UNCHANGED: &[(&str, &str)] = &[
     ("DELETE", "/alarms/mutes/{id}"),
     ("GET", "/fleet/values"),
     ("GET", "/fleet/fields"),
+    ("GET", "/readings"),
     ("GET", "/measurements"),
     ("GET", "/measurements/{name}"),
     ("PUT", "/measurements/{name}"),

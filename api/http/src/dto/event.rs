@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use roost_actors::client::StoredEvent;
+use roost_model::body::Decoders;
 use roost_model::telemetry::Fields;
 use roost_model::{PartitionId, RecordError};
 use serde::Serialize;
@@ -69,9 +70,9 @@ impl EventDocument {
     pub(crate) fn with_fields(
         partition: PartitionId,
         stored: &StoredEvent,
+        decoders: &Decoders,
     ) -> Result<Self, RecordError> {
-        let event = stored.record.event()?;
-        let fields = Fields::of(&event).map(|fields| fields.to_map());
+        let fields = Fields::of(&stored.record, decoders).map(|fields| fields.to_map());
         Ok(Self {
             fields: Some(fields.unwrap_or_default()),
             ..Self::new(partition, stored)?

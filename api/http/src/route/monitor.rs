@@ -1,5 +1,6 @@
 //! The routes of monitoring: the feed of operations, the merged event stream, consumer lag and the overview.
 
+mod decoder;
 mod device_telemetry;
 mod feed;
 mod fleet;
@@ -12,6 +13,7 @@ mod overview;
 mod parameters;
 mod problems;
 mod readings;
+mod report;
 mod samples;
 mod telemetry;
 
@@ -28,7 +30,10 @@ routes! {
     GET "/devices/{id}/telemetry/series" ReadEvents => device_telemetry::device_series
         ["field" "from" "to" "step" "aggregate" "paged" "cursor"] {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/readings" ReadEvents => readings::page
-        ["measurement" "from" "to" "step" "cursor"] {extension, bounds(NoBody, Query, NoGrowth)},
+        ["measurement" "from" "to" "step" "aggregate" "timeZone" "cursor"] {extension, bounds(NoBody, Query, NoGrowth)},
+    GET "/readings" ReadTwins => report::get
+        ["measurement" "aggregate" "step" "from" "to" "timeZone" "where" "device" "by"]
+        {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry" ReadEvents => device_telemetry::module_page
         ["from" "to" "order" "max" "source" "cursor" "fields"] {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry/latest" ReadEvents => device_telemetry::module_latest
@@ -60,10 +65,16 @@ routes! {
         ["where"] {extension, bounds(NoBody, Query, NoGrowth)},
     GET    "/measurements"        ReadTwins => measurement::list {extension, bounds(NoBody, Query, NoGrowth)},
     GET    "/measurements/{name}" ReadTwins => measurement::get {extension, bounds(NoBody, Query, NoGrowth)},
-    PUT    "/measurements/{name}" WriteConfigurations => measurement::put ["dryRun" "like"]
+    PUT    "/measurements/{name}" WriteConfigurations => measurement::put ["dryRun" "like" "force" "relabel"]
         {extension, audit("put measurement"), bounds(Buffered, Query, Documents)},
     DELETE "/measurements/{name}" WriteConfigurations => measurement::delete
         {extension, audit("delete measurement"), bounds(NoBody, Query, NoGrowth)},
+    GET    "/decoders"        ReadTwins => decoder::list {extension, bounds(NoBody, Query, NoGrowth)},
+    GET    "/decoders/{name}" ReadTwins => decoder::get {extension, bounds(NoBody, Query, NoGrowth)},
+    PUT    "/decoders/{name}" WriteConfigurations => decoder::put ["dryRun" "force"]
+        {extension, audit("put decoder"), bounds(Buffered, Query, Documents)},
+    DELETE "/decoders/{name}" WriteConfigurations => decoder::delete ["force"]
+        {extension, audit("delete decoder"), bounds(NoBody, Query, NoGrowth)},
 }
 
 impl From<MonitorError> for ApiError {

@@ -188,7 +188,8 @@ impl TestMessage {
             let application = message.event.properties.iter();
             let system = message.system_properties();
             RouteTestMessage {
-                body: message.text().map(Into::into),
+                body: (message.decoded_text().and_then(Result::ok))
+                    .or_else(|| message.text().map(Into::into)),
                 app_properties: Some(
                     application
                         .map(|(name, value)| (name.clone(), value.clone().unwrap_or_default()))
@@ -230,8 +231,11 @@ async fn read_event(hub: &HubClient, name: &str) -> Result<Message, ApiError> {
         .first()
         .filter(|event| event.sequence == sequence)
         .ok_or_else(not_found)?;
-    Message::decode(partition, sequence, event.enqueued_at, &event.record)
-        .map_err(ApiError::internal)
+    let message = Message::decode(partition, sequence, event.enqueued_at, &event.record);
+    let decoders = &hub.context.definitions().decoders;
+    Ok(message
+        .map_err(ApiError::internal)?
+        .with_decoders(&event.record, decoders))
 }
 
 async fn latest_event(hub: &HubClient) -> Result<Option<(PartitionId, SequenceNumber)>, ApiError> {

@@ -11,7 +11,7 @@ use roost_service::prelude::*;
 
 use crate::audit::Record;
 use crate::call::Call;
-use crate::headers::if_match;
+use crate::headers::{WARNINGS, if_match};
 use crate::offload;
 use crate::respond::{self, HandlerResult};
 
@@ -24,7 +24,10 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
 
 /// Replaces the hub's routing. Every partition has applied it before the response. Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/routing", operation_id = "putRouting",
-    params(("If-Match" = Option<String>, Header, description = "The ETag of the version to replace")),
+    params(
+        ("If-Match" = Option<String>, Header, description = "The ETag of the version to replace"),
+        ("dryRun" = Option<bool>, Query,
+            description = "Stores nothing. Only checks the document")),
     request_body = roost_admin::Routing,
     responses(
         (status = 200, body = roost_admin::Routing, headers(
@@ -39,6 +42,12 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let document: Routing = call.json().await?;
     let hub = call.hub().clone();
     let before = hub.routing();
+    if call.query.flag("dryRun")? {
+        Record::set_details(&call.request, "dry run");
+        let revised =
+            offload::always(move || Ok(hub.revise_routing(document, Precondition::None)?));
+        return routing_response(&revised.await?);
+    }
     let previous = Arc::clone(&before);
     let routes = document.all_routes().filter(|route| route.is_enabled);
     let routes: Vec<_> = routes
@@ -57,7 +66,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let check =
         async move { Ok(warnings::header(&hub, &saved.document, &previous.document).await) };
     if let Some(value) = offload::always_async(check).await? {
-        response.headers_mut().insert(warnings::HEADER, value);
+        response.headers_mut().insert(WARNINGS, value);
     }
     Ok(response)
 }

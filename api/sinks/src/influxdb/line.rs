@@ -1,9 +1,11 @@
 //! Encodes messages in InfluxDB's line protocol.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
-use roost_model::routing::{RoutedMessage, replace_lone_surrogates};
+use roost_model::body::Unreadable;
+use roost_model::routing::{RoutedMessage, RoutedReading, replace_lone_surrogates};
 use serde_json::{Value as Json, json};
 
 /// Limits the line size. Each field repeats its full path, so a line can be far larger than the message body.
@@ -13,6 +15,8 @@ const NANOS_PER_MILLI: u64 = 1_000_000;
 const MAX_EXACT_INTEGER: f64 = (1u64 << 53) as f64;
 /// Names that fields and enrichments may not use. InfluxDB reserves `time`.
 const RESERVED: [&str; 3] = ["deviceId", "moduleId", "time"];
+/// The names that the point of a reading uses.
+const READING_NAMES: [&str; 5] = ["device", "sensor", "unit", "value", "time"];
 /// The tag with the topic of a plain MQTT publish.
 const TOPIC_TAG: &str = "topic";
 
@@ -21,6 +25,8 @@ const TOPIC_TAG: &str = "topic";
 pub(crate) enum PointError {
     #[error("its body is not JSON")]
     NotJson,
+    #[error(transparent)]
+    Undecodable(Unreadable),
     #[error("its body has no number, string or boolean")]
     NoValue,
     #[error("its fields take more than 1 MiB")]
@@ -38,14 +44,26 @@ struct Fields {
 /// Encodes a message as a point, tagged with its sender, topic and enrichments. The nanoseconds of its time come from
 /// the sequence number, so that a duplicate replaces the point and no two events share a point.
 pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, PointError> {
-    let text = message.text_lossy().ok_or(PointError::NotJson)?;
+    if let Some(readings) = message.readings() {
+        return Ok(of_readings(readings, message));
+    }
+    let decoded = message
+        .decoded_text()
+        .transpose()
+        .map_err(PointError::Undecodable)?;
+    let text = decoded
+        .as_deref()
+        .map(Cow::from)
+        .or_else(|| message.text_lossy());
+    let text = text.ok_or(PointError::NotJson)?;
     let text = replace_lone_surrogates(&text);
     let body = match serde_json::from_str::<Json>(&text) {
         Ok(body) => body,
         // The body is plain text, such as `ON`. It cannot go into `value`, because InfluxDB allows only one type per
         // field.
         Err(_) if message.is_plain() && !text.is_empty() => {
-            json!({"value_text": message.text().ok_or(PointError::NotJson)?})
+            let exact = decoded.as_deref().map(Cow::from).or_else(|| message.text());
+            json!({"value_text": exact.ok_or(PointError::NotJson)?})
         }
         Err(_) => return Err(PointError::NotJson),
     };
@@ -59,16 +77,8 @@ pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, P
             module.map_or("", |module| module.as_str()),
         ),
     ];
-    let keys = || message.enrichments.iter().map(|(key, _)| key.as_str());
-    let enrichments = message.enrichments.iter().map(|(key, value)| {
-        let mut name = key.clone();
-        while RESERVED.contains(&name.as_str())
-            || topic.is_some() && name == TOPIC_TAG
-            || name != *key && keys().any(|other| other == name)
-        {
-            name.push('_');
-        }
-        (name, value.as_str())
+    let enrichments = enrichments(message, &|name| {
+        RESERVED.contains(&name) || topic.is_some() && name == TOPIC_TAG
     });
     let topic_tag = topic.map(|topic| (TOPIC_TAG.to_owned(), topic));
     let tags: Vec<_> = sender
@@ -76,9 +86,7 @@ pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, P
         .chain(topic_tag)
         .chain(enrichments)
         .collect();
-    for (key, value) in tags.iter().filter(|(_, value)| !value.is_empty()) {
-        let _ = write!(line, ",{}={}", escape(key, ",= "), escape(value, ",= "));
-    }
+    line.extend(tags.iter().map(|(key, value)| tag(key, value)));
     let mut fields = Fields {
         written: String::new(),
         path: String::new(),
@@ -102,6 +110,50 @@ pub(crate) fn of(measurement: &str, message: &RoutedMessage) -> Result<String, P
     let time = nanos.saturating_add(message.sequence.get() % NANOS_PER_MILLI);
     let _ = writeln!(line, " {fields} {time}");
     Ok(line)
+}
+
+/// Encodes a point for each reading. One with its own time replaces an earlier point of that time. The others get
+/// nanoseconds that keep them apart.
+fn of_readings(readings: &[RoutedReading], message: &RoutedMessage) -> String {
+    let enrichments = enrichments(message, &|name| READING_NAMES.contains(&name));
+    let mut shared = tag("device", message.sender.device.as_str());
+    shared.extend(enrichments.iter().map(|(key, value)| tag(key, value)));
+    let mut lines = String::new();
+    for reading in readings {
+        let nanos = reading.time.as_millis().saturating_mul(NANOS_PER_MILLI);
+        let time = nanos.saturating_add(reading.ordinal % NANOS_PER_MILLI);
+        let (sensor, unit) = (tag("sensor", &reading.sensor), tag("unit", &reading.unit));
+        let _ = writeln!(
+            lines,
+            "{}{shared}{sensor}{unit} value={:?} {time}",
+            reading.measurement, reading.value
+        );
+    }
+    lines
+}
+
+/// Returns a message's enrichments, with underscores after each name that is taken.
+fn enrichments<'m>(
+    message: &'m RoutedMessage,
+    is_taken: &dyn Fn(&str) -> bool,
+) -> Vec<(String, &'m str)> {
+    let keys = || message.enrichments.iter().map(|(key, _)| key.as_str());
+    let renamed = message.enrichments.iter().map(|(key, value)| {
+        let mut name = key.clone();
+        while is_taken(&name) || name != *key && keys().any(|other| other == name) {
+            name.push('_');
+        }
+        (name, value.as_str())
+    });
+    renamed.collect()
+}
+
+/// Encodes a tag after its comma. The protocol has no empty tags.
+fn tag(key: &str, value: &str) -> String {
+    if value.is_empty() {
+        return String::new();
+    }
+    format!(",{}={}", escape(key, ",= "), escape(value, ",= "))
 }
 
 impl Fields {

@@ -60,7 +60,7 @@ fn explain(cause: Cause) -> (Step, Suspect, &'static str) {
         Cause::WrongColumns => (
             Step::Target,
             Target,
-            "the table needs the columns in docs/guides/endpoints.md, and defaults for any others",
+            "the table needs the columns for messages, or with readings those for readings (see docs/guides/endpoints.md), and defaults for any others",
         ),
         Cause::ReadOnlyReplica => (Step::Right, Address, "use the primary server"),
         Cause::NotADirectory => (Step::Target, Address, "a part of this path is a file"),

@@ -23,8 +23,12 @@ pub(super) fn prepare(
 ) -> Result<(Destination, RoutedMessage), SinkError> {
     let sequence = SequenceNumber(now.as_millis());
     let decoded = Message::decode(destination.partition, sequence, now, &record()?);
+    let mut message = decoded.map_err(transient)?;
+    if !destination.endpoint.readings.is_empty() {
+        message = message.with_test_reading("roostEndpointTest");
+    }
     let message = RoutedMessage {
-        message: Arc::new(decoded.map_err(transient)?),
+        message: Arc::new(message),
         enrichments: Vec::new(),
     };
     let mut destination = destination.clone();

@@ -28,6 +28,18 @@ async fn operations(hub: HubClient, count: usize) -> Vec<String> {
     }
 }
 
+/// Saves a rule that gives every device the shortest allowed silence.
+async fn save_silence_rule(hub: HubClient) {
+    let spec = AlarmRuleSpec {
+        options: Default::default(),
+        trigger: AlarmTrigger::Silence(AlarmRule::MIN_SILENT_FOR),
+        target_condition: String::new(),
+        severity: Severity::default(),
+    };
+    let saved = hub.save_alarm_rule("r", &spec, false, Precondition::None);
+    Box::pin(saved).await.unwrap();
+}
+
 /// Sends `count` messages, one each second.
 async fn send(session: Arc<Session>, count: u64) {
     for number in 0..count {
@@ -46,17 +58,7 @@ fn alarms_alternate_across_crashes_and_none_is_raised_for_a_device_that_sends() 
     let (mut world, leader, edge, session) = connected(1, "alarms");
     let session = Arc::new(session);
     let hub = world.nodes[&edge].services().unwrap().system.hub();
-    let client = hub.clone();
-    command(&mut world, edge.0, |_| async move {
-        let spec = AlarmRuleSpec {
-            options: Default::default(),
-            trigger: AlarmTrigger::Silence(AlarmRule::MIN_SILENT_FOR),
-            target_condition: String::new(),
-            severity: Severity::default(),
-        };
-        let saved = client.save_alarm_rule("r", &spec, false, Precondition::None);
-        Box::pin(saved).await.unwrap();
-    });
+    command(&mut world, edge.0, |_| save_silence_rule(hub.clone()));
     let mut expected = Vec::new();
     for _ in 0..2 {
         // No alarm is open at the first crash, and one is open at the second.
@@ -176,17 +178,7 @@ fn a_device_that_sent_while_all_clocks_were_ahead_gets_its_alarm_after_their_cor
     };
     set_clocks(&mut world, 30);
     command(&mut world, 1, |_| send(Arc::clone(&session), 1));
-    let client = hub.clone();
-    command(&mut world, 1, |_| async move {
-        let spec = AlarmRuleSpec {
-            options: Default::default(),
-            trigger: AlarmTrigger::Silence(AlarmRule::MIN_SILENT_FOR),
-            target_condition: String::new(),
-            severity: Severity::default(),
-        };
-        let saved = client.save_alarm_rule("r", &spec, false, Precondition::None);
-        Box::pin(saved).await.unwrap();
-    });
+    command(&mut world, 1, |_| save_silence_rule(hub.clone()));
     set_clocks(&mut world, 0);
     let mut expected = Vec::new();
     for operation in ["alarmRaised", "alarmCleared", "alarmRaised"] {

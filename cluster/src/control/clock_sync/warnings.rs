@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use humantime_serde::re::humantime::format_duration;
-use roost_model::NodeId;
+use roost_model::{NodeId, duration};
 
 /// Milliseconds by which a clock may be off without a warning. A leap second does not exceed it.
 const TOLERATED_SKEW_MS: u64 = 1_000;
@@ -89,7 +88,7 @@ fn format_offset(offset: i64) -> String {
 /// Formats the magnitude of a millisecond offset in whole seconds.
 pub(crate) fn format_magnitude(offset: i64) -> String {
     let seconds = Duration::from_secs(offset.unsigned_abs() / 1000);
-    format_duration(seconds).to_string()
+    duration::to_text(seconds)
 }
 
 #[cfg(test)]

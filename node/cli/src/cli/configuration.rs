@@ -41,13 +41,13 @@ pub(super) struct ConfigurationArgs {
 #[derive(Debug, Subcommand)]
 enum ConfigurationCommand {
     /// Create a configuration
-    #[command(mut_arg("condition", |condition| condition.required(true)))]
     Create {
         #[command(flatten)]
         fields: Fields,
         /// JSON or a file: desired properties, paths such as {"properties.desired.a": 1}, IoT Hub's `content`, an
-        /// IoT Edge deployment manifest, or a whole configuration, whose fields the other options override
-        #[arg(long, value_name = "JSON")]
+        /// IoT Edge deployment manifest, or a whole configuration as `show --json` prints it, whose fields the other
+        /// options override
+        #[arg(long, visible_alias = "file", value_name = "JSON")]
         content: String,
         /// Count the matching devices, and create nothing
         #[arg(long)]
@@ -246,6 +246,10 @@ impl Fields {
         let is_for_modules = condition.starts_with("from") && condition.contains("devices.modules");
         let content = Content::read(content, is_for_modules)?;
         let mut fields = self.apply_to(Value::Object(content.settings.clone()));
+        ensure!(
+            !fields["targetCondition"].is_null(),
+            "--where is required, unless the file has a targetCondition; --where '*' selects all devices"
+        );
         fields["id"] = id.as_str().into();
         AmbiguousQuery::check_body(&fields)?;
         for name in ["id", "targetCondition", "priority"] {
@@ -300,7 +304,7 @@ impl Fields {
         body["content"] = Value::Null;
         let client = common.connect()?;
         let updated = client
-            .send_json_if(Method::PUT, &path, &body, body["etag"].as_str())
+            .send_json_if(Method::PUT, &path, &[], &body, body["etag"].as_str())
             .await?;
         self.named.report("updated", &updated.json().await?)
     }

@@ -1,7 +1,7 @@
 //! `roost enrichment …`
 
 use clap::{Args, Subcommand};
-use roost::output::{Paint, Table, out, outln};
+use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::Routing;
 
 use super::confirm::Confirm;
@@ -26,7 +26,13 @@ pub(super) struct EnrichmentArgs {
 #[derive(Debug, Subcommand)]
 enum EnrichmentCommand {
     /// List the enrichments
-    List(TargetArgs),
+    List {
+        /// Print them as JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
     /// Create an enrichment
     Create(Enrichment),
     /// Replace an enrichment
@@ -58,7 +64,7 @@ struct Enrichment {
 impl EnrichmentArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let (verb, key, target) = match &self.command {
-            EnrichmentCommand::List(target) => return list(target).await,
+            EnrichmentCommand::List { json, target } => return list(target, *json).await,
             EnrichmentCommand::Create(new) => ("created", &new.key, &new.target),
             EnrichmentCommand::Update(new) => ("updated", &new.key, &new.target),
             EnrichmentCommand::Delete { key, target, .. } => ("deleted", key, target),
@@ -88,8 +94,12 @@ impl EnrichmentArgs {
     }
 }
 
-async fn list(target: &TargetArgs) -> anyhow::Result<()> {
+async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
     let routing = ServiceClient::new(&target.resolve()?)?.routing().await?;
+    if json {
+        outln!("{}", pretty_json(&routing.enrichments)?);
+        return Ok(());
+    }
     let mut table = Table::new(["key", "value", "endpoints"]);
     for entry in routing.enrichments {
         table.row([entry.key, entry.value, entry.endpoint_names.join(", ")]);

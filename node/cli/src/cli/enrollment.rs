@@ -239,7 +239,7 @@ impl EnrollmentRef {
         enrollment.attestation = None;
         let etag = enrollment.etag.as_deref();
         client
-            .send_json_if(Method::PUT, &[path, &self.id], &enrollment, etag)
+            .send_json_if(Method::PUT, &[path, &self.id], &[], &enrollment, etag)
             .await?;
         self.common.report(
             status,

@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::input;
-use super::telemetry::csv::CsvWriter;
+use super::telemetry::csv::{CsvWriter, DecimalComma};
 use crate::service::{ServiceClient, TargetArgs};
 
 const EXAMPLES: &str = "\
@@ -69,6 +69,8 @@ pub(super) struct FleetArgs {
     /// With --csv: keep a spreadsheet from changing values such as 007, and mark the file as UTF-8
     #[arg(long, requires = "csv")]
     spreadsheet: bool,
+    #[command(flatten)]
+    comma: DecimalComma,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -90,20 +92,20 @@ impl FleetArgs {
         }
         let order = self.resolve_order();
         let page = self.read(&client, order).await?;
+        let mut definitions = Vec::<telemetry::Measurement>::new();
+        for name in &self.measurements {
+            let found: Measurement = client
+                .get(&["measurements", name], &[])
+                .await?
+                .json()
+                .await?;
+            definitions.push(found.into());
+        }
         if self.json {
             outln!("{}", pretty_json(&page.devices)?);
-        } else if self.csv {
-            self.print_csv(&page.devices);
+        } else if self.csv || self.comma.decimal_comma {
+            self.print_csv(&page.devices, &definitions);
         } else {
-            let mut definitions = Vec::new();
-            for name in &self.measurements {
-                let found: Measurement = client
-                    .get(&["measurements", name], &[])
-                    .await?
-                    .json()
-                    .await?;
-                definitions.push(found.into());
-            }
             out!("{}", self.table(&page, &definitions));
         }
         for name in &self.fields {
@@ -264,7 +266,15 @@ impl FleetArgs {
                         None if latest.value.is_null() => "null".to_owned(),
                         None => value_text(&latest.value),
                     };
-                    format!("{text} ({})", age(&latest.time))
+                    let invalid = latest
+                        .invalid_time
+                        .as_deref()
+                        .map(|time| format!("; invalid {}", age(time)));
+                    format!(
+                        "{text} ({}{})",
+                        age(&latest.time),
+                        invalid.unwrap_or_default()
+                    )
                 }));
             }
             table.push(row);
@@ -272,12 +282,13 @@ impl FleetArgs {
         table
     }
 
-    fn print_csv(&self, devices: &[FleetDevice]) {
-        let writer = CsvWriter::new(self.spreadsheet);
+    fn print_csv(&self, devices: &[FleetDevice], definitions: &[telemetry::Measurement]) {
+        let writer = CsvWriter::new(self.spreadsheet, self.comma);
+        let units = Vec::from_iter(definitions.iter().map(|it| it.unit.clone()));
         let header = FleetDevice::columns(&self.fields, &self.measurements);
         writer.header(header.iter().map(String::as_str));
         for device in devices {
-            writer.row(&device.cells(&self.fields, &self.measurements));
+            writer.row(&device.cells(&self.fields, &self.measurements, &units));
         }
     }
 

@@ -30,6 +30,7 @@ Examples:
   roost hub set throttle.telemetry_per_second=1000 throttle.device_telemetry_per_second=10
   roost hub set events=twinChangeEvents,deviceConnectionStateEvents
   roost hub set aliases=10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4     clients may use these names, too
+  roost hub set --file settings.json                            from `roost hub show --json`
   roost hub certificate set chain.pem --key key.pem
 
 Several hubs in one cluster (docs/operations/hubs.md):

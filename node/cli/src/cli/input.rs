@@ -10,6 +10,7 @@ use roost_model::text::{document, is_blank, tidy};
 use roost_model::twin::Object;
 use roost_model::{DeviceId, InvalidId, ModuleId, SymmetricKey};
 use serde_json::value::RawValue;
+use serde_json::{Map, Value};
 
 /// The path of the desired properties in a twin.
 pub(super) const DESIRED: &str = "properties.desired";
@@ -45,6 +46,12 @@ pub(super) fn json(label: &str, input: &str) -> anyhow::Result<Box<RawValue>> {
     let text = files::read(file)?;
     document(&text)
         .with_context(|| format!("{label} is not JSON, in {}", files::shown(file, "input")))
+}
+
+/// Like [`json`], for an object.
+pub(super) fn object(label: &str, input: &str) -> anyhow::Result<Map<String, Value>> {
+    let object = serde_json::from_str(json(label, input)?.get()).ok();
+    object.with_context(|| format!("{label} must be a JSON object"))
 }
 
 /// Returns the fields of a JSON object, or `None` for another value.

@@ -73,6 +73,9 @@ enum RouteCommand {
     Import {
         /// The file: the routing, or Azure's template or description of a hub; `-` is standard input
         file: String,
+        /// Show what would be created, replaced and removed, and change nothing
+        #[arg(long)]
+        dry_run: bool,
         #[command(flatten)]
         confirm: Confirm,
         #[command(flatten)]
@@ -169,10 +172,11 @@ impl RouteArgs {
             }
             RouteCommand::Import {
                 file,
+                dry_run,
                 confirm,
                 target,
             } => {
-                return import(&connect(&target)?, &file, confirm).await;
+                return import(&connect(&target)?, &file, dry_run, confirm).await;
             }
         };
         outln!("{} {name}", Paint::stdout().good(verb));
@@ -254,7 +258,12 @@ fn check_condition(text: &str) -> anyhow::Result<()> {
 }
 
 /// Replaces the routing, and prints the entries that were removed.
-async fn import(client: &ServiceClient, file: &str, confirm: Confirm) -> anyhow::Result<()> {
+async fn import(
+    client: &ServiceClient,
+    file: &str,
+    is_dry_run: bool,
+    confirm: Confirm,
+) -> anyhow::Result<()> {
     let mut document = input::json("the routing", file)?;
     ignored::repeated_keys("the routing", &document);
     let root: Value = serde_json::from_str(document.get())?;
@@ -263,14 +272,20 @@ async fn import(client: &ServiceClient, file: &str, confirm: Confirm) -> anyhow:
         document = serde_json::value::to_raw_value(inner)?;
     }
     let before = names(&client.routing().await?);
-    if !before.is_empty() {
+    if !before.is_empty() && !is_dry_run {
         confirm.ask(&format!(
             "Replace all endpoints, routes and enrichments of {}?",
             client.host()
         ))?;
     }
+    let query = is_dry_run.then_some(("dryRun", "true"));
     let saved = client
-        .send_json(reqwest::Method::PUT, &["admin", "routing"], &document)
+        .send_json_with_query(
+            reqwest::Method::PUT,
+            &["admin", "routing"],
+            query.as_slice(),
+            &document,
+        )
         .await?;
     warn(&saved.route_warnings());
     let saved: Routing = saved.json().await?;
@@ -278,13 +293,28 @@ async fn import(client: &ServiceClient, file: &str, confirm: Confirm) -> anyhow:
         ignored::endpoint_settings(endpoint);
     }
     let after = names(&saved);
-    for name in before
-        .iter()
-        .filter(|name| !after.iter().any(|kept| kept.eq_ignore_ascii_case(name)))
-    {
-        outln!("{} {name}", Paint::stdout().strong("removed"));
+    let has = |names: &[String], name: &str| names.iter().any(|it| it.eq_ignore_ascii_case(name));
+    let removed = if is_dry_run {
+        "would remove"
+    } else {
+        "removed"
+    };
+    for name in before.iter().filter(|name| !has(&after, name)) {
+        outln!("{} {name}", Paint::stdout().strong(removed));
     }
-    list(client, false).await
+    if !is_dry_run {
+        return list(client, false).await;
+    }
+    for name in &after {
+        let verb = if has(&before, name) {
+            "replace"
+        } else {
+            "create"
+        };
+        outln!("would {verb} {name}");
+    }
+    outln!("this dry run changed nothing");
+    Ok(())
 }
 
 /// Lists every endpoint, route and enrichment, in the form `endpoint archive`.

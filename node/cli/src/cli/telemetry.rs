@@ -9,17 +9,18 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use roost::output::{Paint, Table, json, one_line, out, outln, pretty_json, value_text};
-use roost_admin::telemetry::{AGGREGATES, LatestTelemetry, TelemetryPage, TelemetrySeries};
-use roost_model::{DeviceId, ErrorCode, Timestamp, duration};
+use roost_admin::telemetry::{LatestTelemetry, TelemetryPage, TelemetrySeries};
+use roost_model::telemetry::Aggregate;
+use roost_model::{DeviceId, ErrorCode, Timestamp};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use self::csv::{CsvWriter, MessageTable};
+use self::csv::{CsvWriter, DecimalComma, MessageTable};
 use self::series::SeriesPages;
 use super::identity::IdentityArgs;
 use super::input::device_id;
 use super::monitor_events::render::Renderer;
-use super::time::time;
+use super::time::{Bound, step};
 use crate::service::{Received, ServiceClient, TargetArgs};
 use crate::style;
 
@@ -37,6 +38,7 @@ Examples:
   roost telemetry thermostat-1 --from 2026-05-01T22:00:00Z --to 2026-05-02T06:00:00Z
   roost telemetry thermostat-1 --latest
   roost telemetry tank-1 tank-2 --measurement temperature --since 7d --step 1h --csv
+  roost telemetry meter-1 --measurement kwh --since 30d --step 1d --aggregate last,increase
   roost telemetry thermostat-1 --field temperature --step 5m --aggregate avg,min,max
   roost telemetry thermostat-1 --field temperature --since 30d --newest-first
   roost telemetry thermostat-1 --field '[n=temp].v'
@@ -55,16 +57,16 @@ pub(super) struct TelemetryArgs {
     other_devices: Vec<DeviceId>,
 
     /// Print the readings of this measurement, including those of modules; the last 20 unless --from or --step is given
-    #[arg(long, value_name = "NAME", group = "values", conflicts_with_all = ["module", "latest", "field_columns", "aggregate", "newest_first"])]
+    #[arg(long, value_name = "NAME", group = "values", conflicts_with_all = ["module", "latest", "field_columns", "newest_first"])]
     measurement: Option<String>,
 
     /// Begin at this time (2026-05-01T10:00:00Z), or this long ago (1h)
-    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = time, allow_negative_numbers = true)]
-    from: Option<Timestamp>,
+    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = Bound::parse, allow_negative_numbers = true)]
+    from: Option<Bound>,
 
     /// End before this time, or this long ago
-    #[arg(long, visible_alias = "until", value_name = "TIME", value_parser = time, allow_negative_numbers = true)]
-    to: Option<Timestamp>,
+    #[arg(long, visible_alias = "until", value_name = "TIME", value_parser = Bound::parse, allow_negative_numbers = true)]
+    to: Option<Bound>,
 
     /// Only this many of the newest messages; 20 unless the range has a start
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=100_000))]
@@ -79,12 +81,21 @@ pub(super) struct TelemetryArgs {
     field: Vec<String>,
 
     /// The length of each step of the series; with --field, 1m by default
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "values", conflicts_with = "last")]
-    step: Option<Duration>,
+    #[arg(long, value_name = "DURATION", value_parser = step, requires = "values", conflicts_with = "last")]
+    step: Option<String>,
 
-    /// The aggregates to compute for each step, separated by commas; avg by default
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "field", conflicts_with = "last",
-        value_parser = PossibleValuesParser::new(AGGREGATES.iter().copied()))]
+    /// With --measurement: the zone of dates and steps, such as Europe/Berlin [default: the offset of --from, or UTC]
+    #[arg(
+        long,
+        value_name = "ZONE",
+        allow_hyphen_values = true,
+        requires = "measurement"
+    )]
+    time_zone: Option<String>,
+
+    /// The aggregates to compute for each step, separated by commas; with --field, avg by default
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "values", conflicts_with = "last",
+        value_parser = PossibleValuesParser::new(Aggregate::ALL.map(Aggregate::name)))]
     aggregate: Vec<String>,
 
     /// Print the series from its newest step to its oldest, while it is being read
@@ -108,6 +119,9 @@ pub(super) struct TelemetryArgs {
     field_columns: bool,
 
     #[command(flatten)]
+    comma: DecimalComma,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
@@ -126,8 +140,8 @@ impl TelemetryArgs {
     }
 
     fn csv_writer(&self) -> Option<CsvWriter> {
-        (self.csv || self.spreadsheet || self.field_columns)
-            .then(|| CsvWriter::new(self.spreadsheet))
+        (self.csv || self.spreadsheet || self.field_columns || self.comma.decimal_comma)
+            .then(|| CsvWriter::new(self.spreadsheet, self.comma))
     }
 
     /// Reads a route under the identity's telemetry, for the requested range.
@@ -152,8 +166,14 @@ impl TelemetryArgs {
         path: &[&str],
         query: &[(&str, &str)],
     ) -> anyhow::Result<T> {
-        let from = self.from.map(time_parameter);
-        let to = self.to.map(time_parameter);
+        let [from, to] = [&self.from, &self.to].map(|bound| {
+            let bound = bound.as_ref()?;
+            Some(if self.measurement.is_some() {
+                bound.local()
+            } else {
+                bound.exact()
+            })
+        });
         let mut query = query.to_vec();
         query.extend(from.as_deref().map(|time| ("from", time)));
         query.extend(to.as_deref().map(|time| ("to", time)));
@@ -274,14 +294,13 @@ impl TelemetryArgs {
         if aggregates.is_empty() {
             aggregates.push("avg");
         }
-        let step = self.step.map(|step| format!("{}ms", step.as_millis()));
         let mut query: Vec<_> = self
             .field
             .iter()
             .map(|name| ("field", name.as_str()))
             .collect();
         query.extend(aggregates.iter().map(|name| ("aggregate", *name)));
-        query.extend(step.as_deref().map(|step| ("step", step)));
+        query.extend(self.step.as_deref().map(|step| ("step", step)));
         query.push(("paged", "true"));
         let writer = self.csv_writer();
         let mut page: Received<TelemetrySeries> = self.get(client, &["series"], &query).await?;
@@ -336,19 +355,9 @@ impl TelemetryArgs {
     /// Reports on standard error if the range begins before the stored events.
     fn note_retention(&self, retained_from: Option<&str>) {
         if let Some(oldest) = retained_from.and_then(|time| Timestamp::parse_iso(time).ok())
-            && self.from.is_some_and(|from| from < oldest)
+            && self.from.as_ref().is_some_and(|from| from.time < oldest)
         {
             eprintln!("the stored events begin at {}", style::time(oldest));
         }
-    }
-}
-
-/// Formats a time for the API. The epoch is sent as `0`, because `to_iso` formats it as the "never" timestamp, which
-/// the API refuses.
-fn time_parameter(time: Timestamp) -> String {
-    if time.is_never() {
-        "0".to_owned()
-    } else {
-        time.to_iso()
     }
 }

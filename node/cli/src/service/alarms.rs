@@ -3,6 +3,7 @@
 use reqwest::{Method, RequestBuilder};
 use roost_admin::alarm::{Alarm, AlarmPage, AlarmRule, AlarmRuleRequest};
 use roost_model::{DeviceId, ErrorCode};
+use serde::Serialize;
 
 use super::client::{REQUEST_TIMEOUT, ServiceClient};
 use super::error::ServiceError;
@@ -84,7 +85,7 @@ impl ServiceClient {
     pub(crate) async fn put_alarm_rule(
         &self,
         name: &str,
-        rule: &AlarmRuleRequest,
+        rule: &(impl Serialize + Sync),
         replace: bool,
         is_dry_run: bool,
     ) -> Result<AlarmRule, ServiceError> {
@@ -95,12 +96,7 @@ impl ServiceClient {
         self.send(request).await?.json().await
     }
 
-    fn rule_request(
-        &self,
-        name: &str,
-        rule: &AlarmRuleRequest,
-        is_dry_run: bool,
-    ) -> RequestBuilder {
+    fn rule_request(&self, name: &str, rule: &impl Serialize, is_dry_run: bool) -> RequestBuilder {
         let query = Vec::from_iter(is_dry_run.then_some(("dryRun", "true")));
         let request = self.request(Method::PUT, &["alarms", "rules", name], &query);
         request.json(rule).timeout(REQUEST_TIMEOUT)

@@ -159,7 +159,7 @@ impl ServiceClient {
         self.send(request.timeout(REQUEST_TIMEOUT)).await
     }
 
-    /// Like [`ServiceClient::send_json`], with `If-Match` if `etag` is given.
+    /// Like [`ServiceClient::send_json_with_query`], with `If-Match` if `etag` is given.
     ///
     /// # Errors
     /// The hub is unreachable or rejects the request.
@@ -167,10 +167,11 @@ impl ServiceClient {
         &self,
         method: Method,
         path: &[&str],
+        query: &[(&str, &str)],
         body: &(impl Serialize + Sync),
         etag: Option<&str>,
     ) -> Result<HubResponse, ServiceError> {
-        let mut request = self.request(method, path, &[]).json(body);
+        let mut request = self.request(method, path, query).json(body);
         if let Some(etag) = etag {
             request = request.header("If-Match", format!("\"{}\"", etag.trim_matches('"')));
         }

@@ -152,7 +152,7 @@ impl ServiceClient {
     ) -> Result<Device, ServiceError> {
         let path = path_of(&identity.device, identity.module.as_ref());
         let etag = Some(changed.text("etag"));
-        self.send_json_if(reqwest::Method::PUT, &path, &changed.document, etag)
+        self.send_json_if(reqwest::Method::PUT, &path, &[], &changed.document, etag)
             .await?
             .json()
             .await

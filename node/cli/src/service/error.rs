@@ -222,7 +222,7 @@ fn list_attempts(attempts: &[FailedAttempt]) -> String {
 /// Formats a duration in whole minutes, as in `2h 5m`.
 fn minutes(duration: Duration) -> String {
     let truncated = Duration::from_secs(duration.as_secs() / 60 * 60);
-    humantime_serde::re::humantime::format_duration(truncated).to_string()
+    roost_model::duration::to_text(truncated)
 }
 
 impl std::fmt::Display for Refusal {

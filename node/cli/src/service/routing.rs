@@ -63,7 +63,7 @@ impl ServiceClient {
             let mut document: Routing = response.json().await?;
             change(&mut document)?;
             match self
-                .send_json_if(Method::PUT, &PATH, &document, etag.as_deref())
+                .send_json_if(Method::PUT, &PATH, &[], &document, etag.as_deref())
                 .await
             {
                 Err(ServiceError::Refused(refusal))

@@ -103,7 +103,7 @@ impl fmt::Display for ArchiveRetention {
     }
 }
 
-/// Formats a period without the months and years of [`duration::to_text`], which are not whole days.
+/// Formats a period as in `--keep 7d`.
 fn format_period(period: Duration) -> String {
     let rest = duration::to_text(Duration::from_secs(period.as_secs() % DAY));
     match (period.as_secs() / DAY, period.as_secs() % DAY) {

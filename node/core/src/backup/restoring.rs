@@ -5,11 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::ensure;
-use humantime_serde::re::humantime::format_duration;
 use roost_cluster::HubRecord;
 use roost_http::RestoreOptions;
-use roost_model::Timestamp;
 use roost_model::document::{DocumentKey, DocumentKind, FileStoreSettings};
+use roost_model::{Timestamp, duration};
 use roost_partition::BackupCounts;
 
 use super::Backup;
@@ -108,7 +107,7 @@ pub fn expiry_warnings(backup: &Backup, until: Timestamp) -> Vec<String> {
             } else {
                 return;
             };
-            let (when, age) = (to_the_second(until), format_duration(age));
+            let (when, age) = (to_the_second(until), duration::to_text(age));
             warnings.push(format!(
                 "{expiring} expire at {when}: raise {setting} ({age}) to keep them"
             ));

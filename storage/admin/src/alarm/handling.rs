@@ -157,4 +157,7 @@ pub struct AlarmMute {
     pub note: Option<String>,
     pub created_by: String,
     pub created_time: String,
+    /// Reasons why the mute may match no alarm. Only the response to a `POST` has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }

@@ -11,12 +11,13 @@ use super::dry_run::DryRun;
 use super::fault::{self, Fault, FaultKind};
 use super::item::Item;
 use super::reading::{MessageReader, Reading};
-use super::record::{AlarmValues, ValueCause};
+use super::record::{AlarmCause, AlarmValues, ValueCause};
+use crate::body::Decoders;
+use crate::condition::{AlarmCondition, AlarmOperand, Input};
 use crate::document::{InvalidDocument, RuleOptions, ValueRule, find_measurement};
 use crate::excerpt::shorten;
 use crate::level::Level;
-use crate::routing::{AlarmCondition, AlarmOperand, Input};
-use crate::telemetry::{MAX_SENSOR_LEAD, Measurement, plausible_time};
+use crate::telemetry::{Measurement, plausible_time};
 use crate::time::Timestamp;
 
 /// The number of a dry run's undefined messages whose fields are noted, to suggest a name for a mistyped one.
@@ -38,6 +39,7 @@ pub struct ValueConditions {
     measurement: Option<(Arc<str>, Measurement)>,
     raise_when: String,
     revision: Timestamp,
+    level: Level,
 }
 
 /// What an [`Item`] says about a rule.
@@ -112,17 +114,25 @@ impl ValueConditions {
             measurement,
             raise_when: shorten(&rule.trigger.raise_when, MAX_TEXT_BYTES).to_owned(),
             revision: rule.revision,
+            level,
         })
     }
 
     /// Returns a reader of messages for these rules, and no others.
-    pub fn message_reader<'c>(all: impl Iterator<Item = &'c Self>) -> MessageReader {
+    pub fn message_reader<'c>(
+        all: impl Iterator<Item = &'c Self>,
+        decoders: Decoders,
+    ) -> MessageReader {
         let all = Vec::from_iter(all);
         let measurements = Vec::from_iter(
             all.iter()
                 .filter_map(|it| Some(&it.measurement.as_ref()?.1)),
         );
-        MessageReader::of_inputs(all.iter().flat_map(|it| it.inputs()), &measurements)
+        MessageReader::of_inputs(
+            all.iter().flat_map(|it| it.inputs()),
+            &measurements,
+            decoders,
+        )
     }
 
     /// Returns the part of a [twin](crate::routing::twin_for_conditions) that these rules read.
@@ -149,7 +159,7 @@ impl ValueConditions {
 
     /// Returns a digest of the topic, module and component that a verdict is about, or `None` if it holds for all: the
     /// rule has sensors, or its `clearWhen` has reset the alarm.
-    pub fn source(&self, item: &Item<'_>, verdict: &Verdict) -> Option<u32> {
+    pub fn source(&self, item: &Item<'_, '_>, verdict: &Verdict) -> Option<u32> {
         let names_source = self.clear.as_ref().is_some_and(|it| it.selects_series());
         let resets = verdict.clears && (!self.is_hysteresis || names_source);
         (self.has_sources && !resets).then(|| item.reading.source())
@@ -157,6 +167,33 @@ impl ValueConditions {
 
     pub fn reads_measurement(&self) -> bool {
         self.measurement.is_some()
+    }
+
+    /// Returns whether an alarm remembers the topics, modules and components that keep it open.
+    pub fn has_sources(&self) -> bool {
+        self.has_sources
+    }
+
+    /// Returns the unit that a new alarm stores. Empty without one.
+    pub fn unit(&self) -> &str {
+        let measurement = self
+            .measurement
+            .as_ref()
+            .filter(|_| self.level >= Level::V0_8);
+        measurement.map_or("", |(_, it)| &it.unit)
+    }
+
+    /// Returns whether an alarm of an earlier revision was raised by the same condition, on another definition of its
+    /// measurement.
+    pub fn has_new_measurement(&self, cause: &AlarmCause, field: &str) -> bool {
+        let is_same_rule = match cause {
+            AlarmCause::Value(cause) => {
+                AlarmCondition::is_same(&cause.raise_when, &self.raise_when)
+            }
+            AlarmCause::SilentField { field: earlier, .. } => earlier == field,
+            AlarmCause::Silence { .. } => false,
+        };
+        is_same_rule && self.reads_measurement() && self.level >= Level::V0_8
     }
 
     /// Returns whether a reading can be older than its message.
@@ -191,7 +228,7 @@ impl ValueConditions {
         &self,
         reading: &Reading<'_>,
         twin: &Json,
-        visit: &mut dyn FnMut(&Item<'_>, Verdict),
+        visit: &mut dyn FnMut(&Item<'_, '_>, Verdict),
     ) {
         if let Some((name, measurement)) = &self.measurement {
             return self.judge_readings(reading, twin, (name, measurement), visit);
@@ -204,14 +241,16 @@ impl ValueConditions {
             return;
         }
         let items = Item::all_of(reading, self.tested_inputs(), self.inputs());
-        let mut verdicts = Vec::from_iter(
-            items
-                .iter()
-                .filter_map(|item| Some((item, self.verdict(item, twin)?))),
-        );
-        verdicts.sort_by_key(|(_, verdict)| verdict.time.unwrap_or(Timestamp::MAX));
-        for (item, verdict) in verdicts {
-            visit(item, verdict);
+        let mut verdicts = Vec::from_iter(items.into_iter().filter_map(|item| {
+            let verdict = self.verdict(&item, twin)?;
+            Some((verdict.time, item, verdict))
+        }));
+        verdicts.sort_by_key(|(time, ..)| time.unwrap_or(Timestamp::MAX));
+        if self.level >= Level::V0_8 {
+            let_true_prevail(&mut verdicts);
+        }
+        for (_, item, verdict) in verdicts {
+            visit(&item, verdict);
         }
     }
 
@@ -220,24 +259,26 @@ impl ValueConditions {
         reading: &Reading<'_>,
         twin: &Json,
         (name, measurement): (&Arc<str>, &Measurement),
-        visit: &mut dyn FnMut(&Item<'_>, Verdict),
+        visit: &mut dyn FnMut(&Item<'_, '_>, Verdict),
     ) {
         let of_fault = |fault| Verdict {
             fault: Some(fault),
             ..Verdict::default()
         };
         let readings = reading.readings_of(name, measurement);
-        if readings.is_empty() && reading.lacks_fields() {
-            visit(&Item::whole(reading), of_fault(fault::of_unreadable()));
+        if readings.is_empty()
+            && let Some(cause) = reading.fault_of_whole_body()
+        {
+            visit(&Item::whole(reading), of_fault(fault::of_unreadable(cause)));
         }
         let judged = readings.iter().filter_map(|found| {
             let item = Item::of_measurement(reading, found.value.as_ref().ok().copied());
             let mut verdict = match &found.value {
                 Ok(_) => self.verdict(&item, twin)?,
-                Err(cause) => of_fault(fault::of_reading(name, measurement, cause)),
+                Err(cause) => of_fault(fault::of_reading(name, measurement, cause, self.level)),
             };
-            if found.has_bad_time {
-                let text = format!("the time of a reading of {name} is unusable or in the future");
+            if let Some(problem) = found.time_fault() {
+                let text = format!("the time of a reading of {name} {problem}");
                 verdict
                     .fault
                     .get_or_insert(FaultKind::BadTime.with_text(text));
@@ -246,25 +287,20 @@ impl ValueConditions {
                 found.sensor.clone(),
                 self.has_times().then_some(found.own_time),
             );
-            Some((found, item, verdict))
+            Some((Some(found.own_time), item, verdict))
         });
         if readings.len() == 1 {
             // The common case needs no buffer.
             return judged.for_each(|(_, item, verdict)| visit(&item, verdict));
         }
-        // Readings with the same sensor and time may be of different probes, so a false one must not undo a true one.
-        let judged = Vec::from_iter(judged);
-        let raising = judged.iter().filter(|(.., it)| it.true_branches != 0);
-        let raising = BTreeSet::from_iter(raising.map(|&(it, ..)| (&it.sensor, it.own_time)));
-        for (found, item, mut verdict) in judged {
-            if raising.contains(&(&found.sensor, found.own_time)) && verdict.true_branches == 0 {
-                (verdict.false_branches, verdict.clears) = (0, false);
-            }
+        let mut judged = Vec::from_iter(judged);
+        let_true_prevail(&mut judged);
+        for (_, item, verdict) in judged {
             visit(&item, verdict);
         }
     }
 
-    fn verdict(&self, item: &Item<'_>, twin: &Json) -> Option<Verdict> {
+    fn verdict(&self, item: &Item<'_, '_>, twin: &Json) -> Option<Verdict> {
         let reads = |condition: &AlarmCondition| condition.reads_notices || !item.reading.is_notice;
         let mut verdict = Verdict::default();
         if reads(&self.raise) {
@@ -310,7 +346,7 @@ impl ValueConditions {
         }
         if let Some(time) = &self.time {
             let text = time.text(item).unwrap_or_else(|| "missing".to_owned());
-            verdict.time = plausible_time(&text, item.reading.enqueued_at, MAX_SENSOR_LEAD);
+            verdict.time = plausible_time(&text, item.reading.enqueued_at);
             if verdict.time.is_none() {
                 let text =
                     format!("the value of timeFrom is {text:.64}, so the time of arrival is used");
@@ -323,7 +359,7 @@ impl ValueConditions {
     }
 
     /// Records the values that `raiseWhen` reads.
-    pub fn cause(&self, item: &Item<'_>, twin: &Json) -> ValueCause {
+    pub fn cause(&self, item: &Item<'_, '_>, twin: &Json) -> ValueCause {
         let mut values = AlarmValues::default();
         for input in &self.raise.inputs {
             if let Some(value) = input.value(item, twin) {
@@ -392,5 +428,16 @@ impl ValueConditions {
         let operands = self.per.iter().chain(&self.time);
         self.tested_inputs()
             .chain(operands.flat_map(|operand| &operand.inputs))
+    }
+}
+
+/// Keeps a false item of a message from undoing a true one with the same sensor and time, which may be of another probe.
+fn let_true_prevail(items: &mut [(Option<Timestamp>, Item<'_, '_>, Verdict)]) {
+    let raising = items.iter().filter(|(.., it)| it.true_branches != 0);
+    let raising = BTreeSet::from_iter(raising.map(|(time, _, it)| (it.sensor.clone(), *time)));
+    for (time, _, verdict) in items.iter_mut().filter(|_| !raising.is_empty()) {
+        if verdict.true_branches == 0 && raising.contains(&(verdict.sensor.clone(), *time)) {
+            (verdict.false_branches, verdict.clears) = (0, false);
+        }
     }
 }

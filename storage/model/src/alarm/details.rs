@@ -41,10 +41,12 @@ pub struct AlarmDetails {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum AlarmField {
     Sources(AlarmSources),
+    /// That of the measurement when the alarm was raised.
+    Unit(String),
 }
 
 /// The digests of the topics, modules and components that keep an alarm open, each with its alternatives of `raiseWhen`
-/// that are still true. An alarm that was raised before release 0.8 has none, so any source can end it.
+/// that are still true. Any source can end an alarm that has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct AlarmSources(pub BTreeMap<u32, u64>);
 
@@ -87,10 +89,18 @@ impl AlarmId {
 
 impl AlarmDetails {
     pub fn sources(&self) -> AlarmSources {
-        let stored = self.extension.0.first();
-        stored.map_or_else(AlarmSources::default, |AlarmField::Sources(all)| {
-            all.clone()
-        })
+        match self.extension.0.first() {
+            Some(AlarmField::Sources(all)) => all.clone(),
+            _ => AlarmSources::default(),
+        }
+    }
+
+    /// An alarm has either sources or a unit, because a rule on a measurement has sensors.
+    pub fn unit(&self) -> Option<&str> {
+        match self.extension.0.first()? {
+            AlarmField::Unit(unit) => Some(unit),
+            AlarmField::Sources(_) => None,
+        }
     }
 }
 

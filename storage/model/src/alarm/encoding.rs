@@ -58,16 +58,20 @@ extended_encoding! {
 
 /// The fields that [`AlarmRules`] has gained since level 9.
 #[derive(Encode, Decode)]
-enum RulesField<M> {
+enum RulesField<M, D> {
     Measurements(M),
+    /// Since level 11.
+    Decoders(D),
 }
 
 impl Encode for AlarmRules {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let added =
-            (!self.measurements.is_empty()).then_some(RulesField::Measurements(&self.measurements));
+        let added = [
+            (!self.measurements.is_empty()).then_some(RulesField::Measurements(&self.measurements)),
+            (!self.decoders.is_empty()).then_some(RulesField::Decoders(&self.decoders)),
+        ];
         (
-            Extension(Vec::from_iter(added)),
+            Extension(added.into_iter().flatten().collect()),
             &self.by_name,
             self.last_created_at,
         )
@@ -77,16 +81,19 @@ impl Encode for AlarmRules {
 
 impl<C> Decode<C> for AlarmRules {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        let (Extension(mut added), by_name, last_created_at) = Decode::decode(decoder)?;
-        let measurements = added
-            .pop()
-            .map(|RulesField::Measurements(all)| all)
-            .unwrap_or_default();
-        Ok(Self {
+        let (Extension(added), by_name, last_created_at) = Decode::decode(decoder)?;
+        let mut rules = Self {
             by_name,
             last_created_at,
-            measurements,
-        })
+            ..Self::default()
+        };
+        for field in added {
+            match field {
+                RulesField::Measurements(all) => rules.measurements = all,
+                RulesField::Decoders(all) => rules.decoders = all,
+            }
+        }
+        Ok(rules)
     }
 }
 

@@ -4,9 +4,11 @@ use bincode::{Decode, Encode};
 use serde_json::Value as Json;
 
 use super::item::Item;
-use crate::id::DeviceId;
-use crate::routing::{AlarmCondition, Subject as _};
-use crate::telemetry::{DEVICE_PLACEHOLDER, InvalidReading, Measurement};
+use crate::body::Unreadable;
+use crate::condition::{AlarmCondition, Subject as _};
+use crate::id::{DEVICE_PLACEHOLDER, DeviceId};
+use crate::level::Level;
+use crate::telemetry::{InvalidReading, Measurement};
 use crate::time::Timestamp;
 
 /// A reason why a rule may miss an alarm.
@@ -37,10 +39,12 @@ pub enum FaultKind {
     SeveralSeries,
     /// Only the dry runs of release 0.7 report this.
     SeveralItems,
-    /// The body is binary, or begins like JSON but is invalid or too large.
+    /// The body cannot be decoded, or is too large.
     Unreadable,
     /// A reading is outside the range of its measurement.
     OutOfRange,
+    /// Two sources of a measurement disagree. Since level 11.
+    Conflict,
 }
 
 /// A device that a rule cannot judge.
@@ -93,6 +97,7 @@ impl FaultKind {
             Self::SeveralItems => "severalItems",
             Self::Unreadable => "unreadable",
             Self::OutOfRange => "outOfRange",
+            Self::Conflict => "conflict",
         }
     }
 
@@ -107,12 +112,12 @@ impl FaultKind {
 /// Returns why a condition is neither true nor false, or `None` if the message is about something else.
 pub(super) fn of_undefined(
     condition: &AlarmCondition,
-    item: &Item<'_>,
+    item: &Item<'_, '_>,
     twin: &Json,
 ) -> Option<Fault> {
     if !condition.applies_to(item) {
-        if item.reading.is_unreadable() && condition.selects(item) {
-            return Some(of_unreadable());
+        if let Some(cause) = item.reading.fault().filter(|_| condition.selects(item)) {
+            return Some(of_unreadable(cause));
         }
         return other_topic(condition, item).or_else(|| unmatched_topic(condition, item));
     }
@@ -153,32 +158,30 @@ pub(super) fn of_undefined(
     }
 }
 
-pub(super) fn of_unreadable() -> Fault {
-    FaultKind::Unreadable.with_text("a message is not valid JSON, or has too many values or levels")
+pub(super) fn of_unreadable(cause: &Unreadable) -> Fault {
+    FaultKind::Unreadable.with_text(cause.to_string())
 }
 
 /// Explains an invalid reading of the measurement that a condition writes as `name`.
-pub(super) fn of_reading(name: &str, measurement: &Measurement, cause: &InvalidReading) -> Fault {
-    match cause {
-        InvalidReading::Null => FaultKind::MissingValue.with_text(format!("{name} is null")),
-        InvalidReading::NotANumber(json) => {
-            FaultKind::WrongType.with_text(format!("{name} is {json}, which is not a number"))
-        }
-        InvalidReading::OutOfRange(value) => FaultKind::OutOfRange.with_text(format!(
-            "{name} is {:.64}, but {}",
-            value.to_string(),
-            measurement.describe_range()
-        )),
-        InvalidReading::NoSensor => FaultKind::BadSensor.with_text(format!(
-            "the sensor of a reading of {name} is missing, or its name longer than {} bytes",
-            Measurement::MAX_SENSOR_BYTES
-        )),
-    }
+pub(super) fn of_reading(
+    name: &str,
+    measurement: &Measurement,
+    cause: &InvalidReading,
+    level: Level,
+) -> Fault {
+    let kind = match cause {
+        InvalidReading::Null | InvalidReading::Undefined => FaultKind::MissingValue,
+        InvalidReading::NotANumber(_) => FaultKind::WrongType,
+        InvalidReading::OutOfRange(_) => FaultKind::OutOfRange,
+        InvalidReading::Conflict(_) if level >= Level::V0_8 => FaultKind::Conflict,
+        InvalidReading::NoSensor | InvalidReading::Conflict(_) => FaultKind::BadSensor,
+    };
+    kind.with_text(format!("{name} {}", measurement.describe(cause)))
 }
 
 /// Finds a field that the message would have if `{deviceId}` stood for another name, as when a gateway publishes for a
 /// sensor that is not a device.
-fn unmatched_topic(condition: &AlarmCondition, item: &Item<'_>) -> Option<Fault> {
+fn unmatched_topic(condition: &AlarmCondition, item: &Item<'_, '_>) -> Option<Fault> {
     let mut fields = condition.inputs.iter().filter_map(|input| input.field());
     let named = fields.find(|field| {
         let (Some((before, after)), Some(topic)) = (
@@ -203,7 +206,7 @@ fn unmatched_topic(condition: &AlarmCondition, item: &Item<'_>) -> Option<Fault>
 }
 
 /// Finds a topic in the condition that would select the message if it had the sender's id in place of another.
-fn other_topic(condition: &AlarmCondition, item: &Item<'_>) -> Option<Fault> {
+fn other_topic(condition: &AlarmCondition, item: &Item<'_, '_>) -> Option<Fault> {
     let named = condition.topics.iter().find(|named| {
         let Some(message) = item.reading.message() else {
             return false;

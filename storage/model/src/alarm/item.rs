@@ -6,23 +6,23 @@ use std::collections::BTreeMap;
 use serde_json::Value as Json;
 
 use super::reading::Reading;
-use crate::routing::{Input, Subject};
+use crate::condition::{Input, Subject};
 
 /// The values that a field selects, each with its index in every array on its path.
 type Matches<'a> = Vec<(Vec<usize>, &'a Json)>;
 
 /// A whole message, one of its items, or one reading of a measurement.
 #[derive(Debug)]
-pub struct Item<'a> {
-    pub(super) reading: &'a Reading<'a>,
+pub struct Item<'a, 'm> {
+    pub(super) reading: &'a Reading<'m>,
     /// The item's value of each field. `None` for a whole message.
     values: Option<BTreeMap<&'a str, &'a Json>>,
     /// The value of the rule's measurement.
     measurement: Option<Json>,
 }
 
-impl<'a> Item<'a> {
-    pub(super) fn whole(reading: &'a Reading<'a>) -> Self {
+impl<'a, 'm> Item<'a, 'm> {
+    pub(super) fn whole(reading: &'a Reading<'m>) -> Self {
         Self {
             reading,
             values: None,
@@ -31,7 +31,7 @@ impl<'a> Item<'a> {
     }
 
     /// `value` is `None` for an invalid reading.
-    pub(super) fn of_measurement(reading: &'a Reading<'a>, value: Option<f64>) -> Self {
+    pub(super) fn of_measurement(reading: &'a Reading<'m>, value: Option<f64>) -> Self {
         // A whole number is written without a fraction, as devices send it.
         let json = |value: f64| {
             if f64::from(value as i32) == value {
@@ -48,7 +48,7 @@ impl<'a> Item<'a> {
 
     /// Returns the items that have a field of `tested`, in order, or else the whole message. `all` includes `tested`.
     pub(super) fn all_of(
-        reading: &'a Reading<'a>,
+        reading: &'a Reading<'m>,
         tested: impl Iterator<Item = &'a Input>,
         all: impl Iterator<Item = &'a Input>,
     ) -> Vec<Self> {
@@ -95,7 +95,7 @@ fn matches<'a>(reading: &'a Reading<'_>, field: &str) -> Matches<'a> {
     found
 }
 
-impl Subject for Item<'_> {
+impl Subject for Item<'_, '_> {
     fn application_property(&self, name: &str) -> Option<&str> {
         self.reading.application_property(name)
     }

@@ -1,20 +1,20 @@
 //! A message as the conditions of alarm rules see it.
 
 use std::borrow::Cow;
-use std::cell::{OnceCell, RefCell};
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use serde_json::Value as Json;
 
 use super::members::MemberParser;
-use crate::event::{Record, SystemProperty, raw};
-use crate::id::PartitionId;
-use crate::plain::is_notice_delivery;
-use crate::routing::{Input, Message, Subject};
+use crate::body::{Decoders, Payload, Unreadable};
+use crate::condition::{Input, Subject};
+use crate::event::Record;
+use crate::id::{PartitionId, with_device};
+use crate::routing::Message;
 use crate::sequence::SequenceNumber;
-use crate::telemetry::{Fields, Measurement, SensorReading};
+use crate::telemetry::{Envelope, Fields, Measurement, SensorReading};
 use crate::time::Timestamp;
 
 /// The maximum number of `$body` paths in [`Reading::field_names`].
@@ -32,12 +32,15 @@ pub struct MessageReader {
     parser: Option<MemberParser>,
     has_fields: bool,
     has_measurements: bool,
+    decoders: Decoders,
 }
 
 /// One message. Its properties and its whole body are decoded on first use.
 #[derive(Debug)]
 pub struct Reading<'a> {
     record: &'a Record,
+    payload: Payload<'a>,
+    decoders: &'a Decoders,
     pub(super) enqueued_at: Timestamp,
     /// Whether it is a gateway's notice.
     pub(super) is_notice: bool,
@@ -47,17 +50,22 @@ pub struct Reading<'a> {
     /// no topic.
     is_simple: bool,
     message: OnceCell<Option<Message>>,
-    fields: OnceCell<Option<Fields<'static>>>,
-    /// By the name of each measurement that a rule has read.
-    measured: RefCell<Vec<(Arc<str>, SharedReadings)>>,
+    fields: OnceCell<Result<Fields<'a>, Unreadable>>,
+    measured: Measured,
 }
 
-type SharedReadings = Rc<Vec<SensorReading>>;
+/// The readings of each measurement that a rule has read, in a list that can grow while its items are borrowed.
+#[derive(Debug, Default)]
+struct Measured {
+    first: OnceCell<(Arc<str>, Vec<SensorReading>)>,
+    rest: OnceCell<Box<Measured>>,
+}
 
 impl MessageReader {
     pub(super) fn of_inputs<'i>(
         inputs: impl Iterator<Item = &'i Input>,
         measurements: &[&'i Measurement],
+        decoders: Decoders,
     ) -> Self {
         let mut fields = inputs
             .filter(|input| input.is_in_body() && input.measurement().is_none())
@@ -74,45 +82,40 @@ impl MessageReader {
             parser: names.map(|names| MemberParser::new(Vec::from_iter(names))),
             has_fields,
             has_measurements: !measurements.is_empty(),
+            decoders,
         }
     }
 
     pub fn read<'a>(&'a mut self, record: &'a Record, enqueued_at: Timestamp) -> Reading<'a> {
-        let delivery = record.first_system_property(SystemProperty::MqttDelivery);
+        let payload = Payload::of(record);
+        let mut body = payload.bytes;
+        while let [rest @ .., 0] = body {
+            body = rest;
+        }
         let is_simple = self.has_measurements
-            && delivery.is_none()
-            && raw::body(record.raw())
-                .is_some_and(|body| body.len() <= MAX_SMALL_BYTES && str::from_utf8(body).is_ok());
-        let members = self
-            .parser
-            .as_mut()
-            .filter(|_| self.has_fields || is_simple)
-            .and_then(|parser| {
-                let mut body = raw::body(record.raw())?;
-                while let [rest @ .., 0] = body {
-                    body = rest;
-                }
-                // No encoding of an object begins otherwise: the others are a byte order mark, or part of a wide space.
-                match body.trim_ascii_start().first() {
-                    Some(b'{' | 0xef | 0xff | 0) => parser.parse(body),
-                    _ => Some(&Json::Null),
-                }
-            });
-        let delivery = delivery.and_then(|bytes| std::str::from_utf8(bytes).ok());
+            && payload.topic.is_none()
+            && body.len() <= MAX_SMALL_BYTES
+            && str::from_utf8(body).is_ok();
+        // No decoder applies to such a body.
+        let is_wanted = (self.has_fields || is_simple) && body.starts_with(b"{");
+        let parser = self.parser.as_mut().filter(|_| is_wanted);
+        let members = parser.and_then(|parser| parser.parse(body));
         Reading {
             record,
-            is_notice: delivery.is_some_and(is_notice_delivery),
+            payload,
+            decoders: &self.decoders,
+            is_notice: payload.is_notice(),
             enqueued_at,
-            is_simple: is_simple && members.is_some_and(Json::is_object),
+            is_simple: is_simple && members.is_some(),
             members,
             message: OnceCell::new(),
             fields: OnceCell::new(),
-            measured: RefCell::default(),
+            measured: Measured::default(),
         }
     }
 }
 
-impl Reading<'_> {
+impl<'a> Reading<'a> {
     /// Returns the message's first fields, as a condition would write them.
     pub(super) fn field_names(&self) -> Vec<String> {
         let Some(fields) = self.fields() else {
@@ -129,61 +132,59 @@ impl Reading<'_> {
         names
     }
 
-    /// Returns whether the body begins like a JSON object or a list of them, but yields no fields.
-    pub(super) fn is_unreadable(&self) -> bool {
-        self.members.is_none() && self.lacks_fields()
+    /// Returns why the rules on fields find none, unless the body is merely binary.
+    pub(super) fn fault(&self) -> Option<&Unreadable> {
+        self.members.is_none().then(|| self.fault_of_whole_body())?
     }
 
-    /// Like [`Reading::is_unreadable`], even if some members can be read.
-    pub(super) fn lacks_fields(&self) -> bool {
-        let body = raw::body(self.record.raw()).unwrap_or_default();
-        let mut start = body
-            .iter()
-            .filter(|byte| !byte.is_ascii_whitespace() && **byte != b'[');
-        !self.is_simple
-            && start.next() == Some(&b'{')
-            && start.next() != Some(&0)
-            && self.fields().is_none_or(|fields| fields.body().is_string())
+    /// Like [`Reading::fault`], even if some members can be read.
+    pub(super) fn fault_of_whole_body(&self) -> Option<&Unreadable> {
+        let cause = (!self.is_simple).then(|| self.decoded().as_ref().err())?;
+        cause.filter(|cause| **cause != Unreadable::Binary)
     }
 
-    /// Returns whether the body is not text, as with CBOR or Protocol Buffers.
+    /// Returns whether the body is not text, and no decoder matches it.
     pub fn is_binary(&self) -> bool {
-        let body = raw::body(self.record.raw()).unwrap_or_default();
         let is_plain = |byte: &u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
-        !matches!(body.first(), Some(b'{' | b'['))
-            && !body.iter().all(is_plain)
-            && self.fields().is_none()
-            && self.message().is_some_and(|it| it.json_body().is_none())
+        self.members.is_none()
+            && !self.payload.bytes.iter().all(is_plain)
+            && matches!(self.decoded(), Err(Unreadable::Binary))
     }
 
-    pub(super) fn readings_of(&self, name: &Arc<str>, measurement: &Measurement) -> SharedReadings {
-        let mut measured = self.measured.borrow_mut();
-        let index = measured
-            .iter()
-            .position(|(known, _)| known == name)
-            .unwrap_or_else(|| {
-                measured.push((Arc::clone(name), Rc::new(self.extract(measurement))));
-                measured.len() - 1
-            });
-        Rc::clone(&measured[index].1)
+    pub(super) fn readings_of(
+        &self,
+        name: &Arc<str>,
+        measurement: &Measurement,
+    ) -> &[SensorReading] {
+        let mut list = &self.measured;
+        loop {
+            let (known, readings) = list
+                .first
+                .get_or_init(|| (Arc::clone(name), self.extract(measurement)));
+            if known == name {
+                return readings;
+            }
+            list = list.rest.get_or_init(Box::default);
+        }
     }
 
     fn extract(&self, measurement: &Measurement) -> Vec<SensorReading> {
-        let body = self
-            .members
-            .filter(|_| self.is_simple)
-            .or_else(|| self.fields().map(Fields::body));
-        body.map_or_else(Vec::new, |body| {
-            measurement.extract(self.record, body, self.enqueued_at)
-        })
+        let members = self.members.filter(|_| self.is_simple);
+        let whole = || self.fields().map(Fields::body);
+        match members.or_else(|| measurement.may_read(&self.payload).then(whole)?) {
+            Some(body) => measurement.read(&Envelope::new(
+                self.record,
+                self.payload,
+                body,
+                self.enqueued_at,
+            )),
+            None => Vec::new(),
+        }
     }
 
     /// Returns the name that a field has for the sender.
     pub(super) fn own_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
-        match self.message() {
-            Some(message) => Fields::name_for(name, message.sender.device.as_str()),
-            None => Cow::Borrowed(name),
-        }
+        with_device(name, self.payload.device)
     }
 
     /// Describes the topic, or the module and the component, that the message is from.
@@ -218,12 +219,13 @@ impl Reading<'_> {
         self.message.get_or_init(decode).as_ref()
     }
 
-    pub(super) fn fields(&self) -> Option<&Fields<'static>> {
-        let parse = || {
-            let event = &self.message()?.event;
-            Fields::with_non_finite(event).map(Fields::into_owned)
-        };
-        self.fields.get_or_init(parse).as_ref()
+    pub(super) fn fields(&self) -> Option<&Fields<'a>> {
+        self.decoded().as_ref().ok()
+    }
+
+    fn decoded(&self) -> &Result<Fields<'a>, Unreadable> {
+        self.fields
+            .get_or_init(|| Fields::of(self.record, self.decoders))
     }
 }
 
@@ -236,15 +238,13 @@ impl Subject for Reading<'_> {
         self.message()?.system_property(name)
     }
 
-    /// Returns the body as a device's history reads it, or else as a route does, which also decodes UTF-16.
+    /// Returns the body as a device's history reads it. If it has too many values for that, returns it as a route reads it.
     fn json_body(&self) -> Option<&Json> {
-        if self.members.is_some() {
-            return self.members;
-        }
-        match self.fields().map(Fields::body) {
-            Some(body) if !body.is_string() => Some(body),
-            text => self.message()?.json_body().or(text),
-        }
+        self.members.or_else(|| match self.decoded() {
+            Ok(fields) => Some(fields.body()),
+            Err(Unreadable::TooManyValues) => self.message()?.json_body(),
+            Err(_) => None,
+        })
     }
 
     fn field(&self, name: &str) -> Option<&Json> {

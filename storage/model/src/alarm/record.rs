@@ -218,6 +218,7 @@ impl AlarmRecord {
                 Some(details.sensor.clone()).filter(|it| !it.is_empty()),
             ),
             ("sensorTime", details.sensor_time.map(Timestamp::to_iso)),
+            ("unit", details.unit().map(str::to_owned)),
             ("note", details.notes.last().map(|note| note.text.clone())),
             ("clearedBy", details.cleared_by.clone()),
         ] {

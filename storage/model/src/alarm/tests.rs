@@ -70,7 +70,7 @@ fn record(body: &str) -> Record {
 fn effect(conditions: &ValueConditions, record: &Record) -> &'static str {
     let twin = json!({"tags": {"Max": 8, "text": "8", "other": 1}});
     let twin = ValueConditions::prune_twin([conditions].into_iter(), &twin);
-    let mut reader = ValueConditions::message_reader([conditions].into_iter());
+    let mut reader = ValueConditions::message_reader([conditions].into_iter(), Default::default());
     // The reader must not remember an earlier message.
     let earlier = self::record(r#"{"t": 100, "error": 1}"#);
     reader.read(&earlier, Timestamp(1));
@@ -148,7 +148,8 @@ fn a_topic_with_the_id_of_another_device_is_a_fault() {
         ("field('tele/{deviceId}/SENSOR.t') > 8", "judged"),
     ] {
         let conditions = conditions(raise_when, "");
-        let mut reader = ValueConditions::message_reader([&conditions].into_iter());
+        let mut reader =
+            ValueConditions::message_reader([&conditions].into_iter(), Default::default());
         let mut found = "ignored";
         conditions.judge(
             &reader.read(&record, Timestamp(2)),
@@ -281,7 +282,7 @@ fn recorded_values_are_bounded() {
     let conditions = conditions(&Vec::from_iter(terms).join(" AND "), "");
     let members = (0..20).map(|index| (format!("v{index}"), json!("é\"".repeat(1000))));
     let record = record(&Json::Object(members.collect()).to_string());
-    let mut reader = ValueConditions::message_reader([&conditions].into_iter());
+    let mut reader = ValueConditions::message_reader([&conditions].into_iter(), Default::default());
     let reading = reader.read(&record, Timestamp(2));
     let cause = conditions.cause(&Item::whole(&reading), &Json::Null);
     assert_eq!(cause.values.to_json().len(), 8);
@@ -337,7 +338,8 @@ fn a_dry_run_suggests_the_field_that_was_meant() {
     ] {
         let conditions = conditions(raise_when, "");
         let record = record(r#"{"temperature":9,"switch:0":{"power":1}}"#);
-        let mut reader = ValueConditions::message_reader([&conditions].into_iter());
+        let mut reader =
+            ValueConditions::message_reader([&conditions].into_iter(), Default::default());
         let mut run = DryRun::default();
         conditions.count(&reader.read(&record, Timestamp(2)), &Json::Null, &mut run);
         let warnings = run.warnings().concat();

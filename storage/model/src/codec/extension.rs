@@ -5,11 +5,13 @@ use bincode::de::{BorrowDecoder, Decoder};
 use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bincode::{BorrowDecode, Decode, Encode};
+use serde::{Deserialize, Serialize};
 
 /// The byte that bincode reserves for extensions. No variable-length integer begins with it.
 const TAG: u8 = 255;
 
-/// The fields that a struct has gained since its layout was released. `F` is an enum with a variant for each field.
+/// The fields that a struct has gained since its layout was released. `F` is an enum with a variant for each field,
+/// or the item of a single added list.
 ///
 /// An empty extension takes no bytes, so a value that uses no new field keeps its released encoding, even inside a list
 /// or another struct. Otherwise the encoding is the byte 255, followed by the list of fields. A release that lacks the
@@ -19,8 +21,14 @@ const TAG: u8 = 255;
 ///   derived enum, or integer of 16 bits or more. A `u8`, float, array or nested struct does not qualify.
 /// - Add variants only at the end of `F`, because a variant's index is its tag.
 /// - Set a field only once the cluster has reached the [`Level`](crate::Level) that introduced it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Extension<F>(pub Vec<F>);
+
+impl<F> Extension<F> {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
 
 impl<F> Default for Extension<F> {
     fn default() -> Self {

@@ -15,11 +15,12 @@ pub use self::options::RuleOptions;
 pub use self::trigger::{AlarmTrigger, Severity, ValueRule, ValueTrigger};
 use super::section::check_ranges;
 use super::{DeviceConfiguration, Document, DocumentKind, InvalidDocument, SettingsSection};
+use crate::body::Decoder;
 use crate::codec::{self, CodecError};
+use crate::condition::AlarmCondition;
 use crate::configuration::InvalidConfiguration;
 use crate::etag::ETag;
 use crate::query::{Program, Source};
-use crate::routing::AlarmCondition;
 use crate::telemetry::Measurement;
 use crate::time::Timestamp;
 
@@ -38,13 +39,14 @@ pub struct AlarmSettings {
     pub max_rules: u32,
 }
 
-/// All alarm rules and measurements of a hub.
+/// All alarm rules, measurements and decoders of a hub.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AlarmRules {
     pub by_name: BTreeMap<String, AlarmRule>,
     /// The newest creation time or revision that any of the hub's rules has ever had.
     pub last_created_at: Timestamp,
     pub measurements: BTreeMap<String, Measurement>,
+    pub decoders: BTreeMap<String, Decoder>,
 }
 
 /// Raises an alarm for each enabled device that meets a condition and sends no telemetry for some time, or
@@ -235,7 +237,7 @@ impl Document for AlarmRules {
 
     /// Uses the oldest layout that can hold the rules.
     fn encode_stored(&self) -> Vec<u8> {
-        if !self.measurements.is_empty() {
+        if !self.measurements.is_empty() || !self.decoders.is_empty() {
             return codec::encode(4, self);
         }
         if let Some(layout @ 2..) = self.by_name.values().map(AlarmRule::layout).max() {
@@ -277,6 +279,7 @@ impl Document for AlarmRules {
             return invalid(format!("a hub has at most {MAX_RULES} alarm rules"));
         }
         self.check_measurements()?;
+        self.compile_decoders()?;
         self.by_name
             .iter()
             .try_for_each(|(name, rule)| rule.check(name, &self.measurements))

@@ -1,5 +1,6 @@
 //! The partitions that a hub had before it was restored with a higher partition count.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bincode::{Decode, Encode};
@@ -7,7 +8,7 @@ use bincode::{Decode, Encode};
 use super::{Document, DocumentKind, InvalidDocument};
 use crate::id::{DeviceId, PartitionId};
 use crate::limits::MAX_PARTITIONS;
-use crate::partition_hash::partition_of;
+use crate::partition_hash::{overlapping, partition_of};
 use crate::sequence::SequenceNumber;
 
 /// Locates a device's earlier events, which stay in their partition when the device moves.
@@ -21,6 +22,26 @@ impl FormerPartitions {
     /// Records a change of the partition count. `ends` has the end of each old partition's event stream.
     pub fn push(&mut self, ends: Vec<SequenceNumber>) {
         self.ends.push(ends);
+    }
+
+    /// Returns the other partitions that can hold events of the devices now in `partition`, each with the end of those
+    /// events. `count` is the current number of partitions.
+    pub fn sources_of(
+        &self,
+        partition: PartitionId,
+        count: u16,
+    ) -> BTreeMap<PartitionId, SequenceNumber> {
+        let mut sources = BTreeMap::new();
+        for ends in self
+            .ends
+            .iter()
+            .filter(|ends| (1..usize::from(count)).contains(&ends.len()))
+        {
+            let others =
+                overlapping(partition, count, ends.len() as u16).filter(|it| *it != partition);
+            sources.extend(others.map(|it| (it, ends[usize::from(it.get())])));
+        }
+        sources
     }
 
     /// Returns the ranges that can hold a device's events, newest first. `count` is the current number of partitions.
@@ -79,6 +100,9 @@ mod tests {
         for number in 0..200 {
             let device: DeviceId = format!("device-{number}").parse().unwrap();
             let ranges = former.ranges_of(&device, 6);
+            let sources = former.sources_of(ranges[0].0, 6);
+            let mut others = ranges.iter().filter(|it| it.0 != ranges[0].0);
+            assert!(others.all(|(partition, range)| sources[partition] >= range.end));
             for (sequence, count) in [(9, 4), (10, 5), (19, 5), (20, 6)] {
                 let found = ranges.iter().filter(|(partition, range)| {
                     *partition == partition_of(&device, count)

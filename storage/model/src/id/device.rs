@@ -1,5 +1,6 @@
 //! Device and module ids.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
@@ -126,6 +127,18 @@ text_id! {
     ///
     /// Source: IoT Hub developer guide, module twins.
     ModuleId
+}
+
+/// Stands for the sender's id in a topic or in the name of a field.
+pub const DEVICE_PLACEHOLDER: &str = "{deviceId}";
+
+/// Replaces each [`DEVICE_PLACEHOLDER`] by a device's id.
+pub fn with_device<'t>(text: &'t str, device: &str) -> Cow<'t, str> {
+    if text.contains('{') && text.contains(DEVICE_PLACEHOLDER) {
+        Cow::Owned(text.replace(DEVICE_PLACEHOLDER, device))
+    } else {
+        Cow::Borrowed(text)
+    }
 }
 
 #[cfg(test)]

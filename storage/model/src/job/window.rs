@@ -5,7 +5,7 @@ use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
 use super::error::InvalidJob;
-use crate::time::{Timestamp, parse_offset};
+use crate::time::{Timestamp, Zone};
 
 const DAYS: [&str; 7] = [
     "monday",
@@ -137,18 +137,7 @@ impl Window {
 }
 
 fn parse_zone(name: &str) -> Option<TimeZone> {
-    TimeZone::get(name.trim())
-        .ok()
-        .or_else(|| fixed_offset(name))
-}
-
-/// Parses `+03:00`, `+0300` or `+03`, optionally after `UTC` or `GMT`.
-fn fixed_offset(name: &str) -> Option<TimeZone> {
-    let text = name
-        .trim()
-        .trim_start_matches("UTC")
-        .trim_start_matches("GMT");
-    parse_offset(text).ok().map(TimeZone::fixed)
+    name.parse().ok().map(|zone: Zone| zone.rules)
 }
 
 /// Returns the weekday, where Monday is 0, and the minutes since midnight.

@@ -30,7 +30,7 @@ const RESERVED_PROPERTIES: [&str; 5] = [
 ];
 
 // The values of `SystemProperty::MqttDelivery`.
-const RETAINED: &str = "retained";
+pub(crate) const RETAINED: &str = "retained";
 const LIVE: &str = "live";
 const RETAINED_NOTICE: &str = "retained-notice";
 const LIVE_NOTICE: &str = "live-notice";

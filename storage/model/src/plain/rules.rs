@@ -152,6 +152,18 @@ pub fn is_reserved_level(first_level: &str) -> bool {
     first_level.starts_with('$') || first_level == "devices"
 }
 
+/// Checks the wildcards of a filter that a definition has in its field `topic`.
+pub(crate) fn check_filter(filter: &str) -> Result<(), String> {
+    let mut levels = filter.split('/').peekable();
+    while let Some(level) = levels.next() {
+        let is_wildcard = level == "+" || level == "#" && levels.peek().is_none();
+        if level.contains(['+', '#']) && !is_wildcard {
+            return Err("in topic, + must be a whole level, and # the last one".to_owned());
+        }
+    }
+    Ok(())
+}
+
 /// Returns whether a filter matches a topic name. A leading wildcard matches no topic that begins with `$`.
 #[inline]
 pub fn topic_matches(filter: &str, topic: &str) -> bool {

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
-use super::condition::InvalidCondition;
 use super::endpoint::EndpointType;
 use super::endpoint_lists::Endpoints;
 use super::lenient::null_as_default;
 use super::route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteInput, RouteSource};
+use crate::condition::InvalidCondition;
 use crate::limits::{MAX_ENDPOINTS, MAX_ENRICHMENTS, MAX_ROUTES, MAX_ROUTING_NAME_CHARS};
 use crate::nearest::{Reach, nearest};
 

@@ -15,7 +15,7 @@ use bincode::{Decode, Encode};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::codec::Transient;
+use crate::codec::{Extension, Transient};
 pub use connection_parts::ConnectionParts;
 pub use files::{Encoding, FileSettings};
 pub(super) use invalid::InvalidEndpoint;
@@ -31,6 +31,9 @@ macro_rules! endpoint {
         #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
         #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
         pub struct Endpoint {
+            /// The measurements whose readings the endpoint gets instead of bodies. Since level 11.
+            #[serde(deserialize_with = "null_as_default", skip_serializing_if = "Extension::is_empty")]
+            pub readings: Extension<String>,
             #[serde(deserialize_with = "null_as_default")]
             pub name: String,
             $(
@@ -57,7 +60,8 @@ macro_rules! endpoint {
         impl Endpoint {
             /// Returns the names of the optional fields that are set.
             fn fields(&self) -> impl Iterator<Item = &'static str> {
-                [$(self.$field.as_ref().map(|_| $name),)*].into_iter().flatten()
+                let readings = (!self.readings.is_empty()).then_some("readings");
+                [$(self.$field.as_ref().map(|_| $name),)* readings].into_iter().flatten()
             }
         }
     };

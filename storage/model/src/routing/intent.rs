@@ -4,9 +4,9 @@
 
 mod unmatched;
 
-use super::condition::Condition;
 use super::document::{InvalidRouting, Routing};
 use super::route::Route;
+use crate::condition::Condition;
 use crate::nearest::{Reach, nearest};
 
 /// The common system properties, as conditions name them.
@@ -39,6 +39,8 @@ enum Mistake {
         "the condition is {0}, which is never true; compare it with something, or remove the quotes around it"
     )]
     NeverTrue(String),
+    #[error("{0:.64} is not a number: write it without a unit, as in -18 or 0.5")]
+    NotANumber(String),
     #[error("there is no system property ${given:.64}, did you mean ${suggestion}?")]
     UnknownProperty {
         given: String,
@@ -91,6 +93,9 @@ pub(crate) fn describe_mistake(condition: &Condition) -> Option<String> {
 fn mistake_in(condition: &Condition) -> Option<Mistake> {
     if let Some(result) = condition.non_boolean_type() {
         return Some(Mistake::NeverTrue(result));
+    }
+    if let Some(word) = &condition.malformed_number {
+        return Some(Mistake::NotANumber(word.clone()));
     }
     condition.system_names().iter().find_map(|given| {
         let suggestion =

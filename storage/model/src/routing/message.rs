@@ -5,10 +5,13 @@ use std::sync::{Arc, OnceLock};
 
 use serde_json::{Value as Json, json};
 
-use super::body::{
-    TextEncoding, UnreadableBody, declared_encoding, parse_object, replace_lone_surrogates,
+use super::routed_reading::RoutedReading;
+use super::unreadable::{UnreadableBody, parse_object};
+use crate::body::{
+    self, Content, Decoders, Payload, TextEncoding, Unreadable, declared_encoding,
+    replace_lone_surrogates,
 };
-use super::condition::Subject;
+use crate::condition::{Subject, routing_name};
 use crate::event::{
     AuthMethod, Event, EventKind, MessageSource, Record, RecordError, SystemProperty,
 };
@@ -32,6 +35,10 @@ pub struct Message {
     auth: AuthMethod,
     /// Whether it is a plain MQTT publish, whose payload counts as JSON without being declared.
     is_plain: bool,
+    /// What is needed to decode the body, if that is compressed or in a binary format.
+    encoded: Option<Arc<(Record, Decoders)>>,
+    /// For an endpoint with `readings`, those of the message, or why it cannot be read.
+    readings: Option<Result<Vec<RoutedReading>, Unreadable>>,
     /// Parsed lazily, when a condition first reads `$body`.
     body: OnceLock<Option<Json>>,
 }
@@ -69,8 +76,55 @@ impl Message {
             event,
             generation: record.generation(),
             auth: record.auth(),
+            encoded: None,
+            readings: None,
             body: OnceLock::new(),
         })
+    }
+
+    /// Lets conditions and databases read the body of the message's `record` after decoding it.
+    #[must_use]
+    pub fn with_decoders(mut self, record: &Record, decoders: &Decoders) -> Self {
+        if self.kind == EventKind::Telemetry && body::is_encoded(&Payload::of(record), decoders) {
+            self.encoded = Some(Arc::new((record.clone(), decoders.clone())));
+        }
+        self
+    }
+
+    /// Returns a copy whose body is a JSON array of these readings.
+    pub(super) fn with_readings(&self, readings: Result<Vec<RoutedReading>, Unreadable>) -> Self {
+        let mut event = self.event.clone();
+        if let Ok(readings) = &readings {
+            event.body = serde_json::to_vec(readings).unwrap_or_default().into();
+            event.set_system_property(SystemProperty::ContentType, "application/json".to_owned());
+            event.set_system_property(SystemProperty::ContentEncoding, "utf-8".to_owned());
+        }
+        Self {
+            encoded: None,
+            readings: Some(readings),
+            ..self.with_event(event)
+        }
+    }
+
+    /// Returns the readings that an endpoint with `readings` gets instead of the body.
+    pub fn readings(&self) -> Option<&[RoutedReading]> {
+        self.readings.as_ref()?.as_deref().ok()
+    }
+
+    /// Returns why an endpoint with `readings` cannot get those of this message.
+    pub fn readings_fault(&self) -> Option<&Unreadable> {
+        self.readings.as_ref()?.as_ref().err()
+    }
+
+    fn with_event(&self, event: Event) -> Self {
+        Self {
+            sender: self.sender.clone(),
+            event,
+            encoded: self.encoded.clone(),
+            readings: self.readings.clone(),
+            body: OnceLock::new(),
+            ..*self
+        }
     }
 
     /// Returns the event's kind. Unlike the `source` field, it distinguishes alarm events.
@@ -108,11 +162,8 @@ impl Message {
     #[must_use]
     pub fn without_plain_format(&self) -> Self {
         Self {
-            sender: self.sender.clone(),
-            event: self.event.clone(),
             is_plain: false,
-            body: OnceLock::new(),
-            ..*self
+            ..self.with_event(self.event.clone())
         }
     }
 
@@ -124,12 +175,7 @@ impl Message {
         event
             .properties
             .push((name.to_owned(), Some(value.to_owned())));
-        Self {
-            sender: self.sender.clone(),
-            event,
-            body: OnceLock::new(),
-            ..*self
-        }
+        self.with_event(event)
     }
 
     /// Returns the decoded body if it is declared as JSON or [plain](Self::is_plain). Does not check that it parses.
@@ -139,6 +185,11 @@ impl Message {
 
     /// Returns why `$body` is undefined for this message, if it is.
     pub fn body_fault(&self) -> Option<UnreadableBody> {
+        match self.decoded_text() {
+            Some(Ok(text)) => return parse_object(&text).err(),
+            Some(Err(cause)) => return Some(UnreadableBody::Undecodable(cause)),
+            None => {}
+        }
         let Some(encoding) = self.declared_encoding() else {
             return Some(UnreadableBody::Undeclared);
         };
@@ -167,6 +218,19 @@ impl Message {
     pub fn text(&self) -> Option<Cow<'_, str>> {
         let plain = || TextEncoding::Utf8.decode(&self.event.body);
         self.declared_json().or_else(plain)
+    }
+
+    /// Returns the body as JSON or other text if it is compressed or in a binary format, and otherwise `None`.
+    pub fn decoded_text(&self) -> Option<Result<String, Unreadable>> {
+        Some(self.content()?.map(|content| match content {
+            Content::Text { text, .. } => text.into_owned(),
+            Content::Tree(tree) => tree.to_string(),
+        }))
+    }
+
+    fn content(&self) -> Option<Result<Content<'_>, Unreadable>> {
+        let (record, decoders) = self.encoded.as_deref()?;
+        Some(body::decode(&Payload::of(record), decoders))
     }
 
     /// Like [`Message::text`], but replaces characters that were cut in half by U+FFFD.
@@ -198,19 +262,6 @@ const HUB_PROPERTIES: [(&str, ReadProperty); 5] = [
     }),
 ];
 
-/// Returns a property's name in conditions. Source: IoT Hub developer guide, "Create and read IoT Hub messages",
-/// keywords for routing queries.
-fn routing_name(property: SystemProperty) -> &'static str {
-    match property {
-        SystemProperty::MessageId => "messageId",
-        SystemProperty::CorrelationId => "correlationId",
-        SystemProperty::UserId => "userId",
-        SystemProperty::ContentType => "contentType",
-        SystemProperty::ContentEncoding => "contentEncoding",
-        other => other.name(),
-    }
-}
-
 impl Subject for Message {
     fn application_property(&self, name: &str) -> Option<&str> {
         let mut all = self.event.properties.iter();
@@ -232,7 +283,11 @@ impl Subject for Message {
 
     fn json_body(&self) -> Option<&Json> {
         let parse = || {
-            let text = self.declared_encoding()?.decode_lossy(&self.event.body)?;
+            let text = match self.content().transpose().ok()? {
+                Some(Content::Tree(tree)) => return Some(tree),
+                Some(Content::Text { text, .. }) => text,
+                None => self.declared_encoding()?.decode_lossy(&self.event.body)?,
+            };
             serde_json::from_str::<Json>(&replace_lone_surrogates(&text)).ok()
         };
         self.body.get_or_init(parse).as_ref()

@@ -6,8 +6,8 @@ use std::str::FromStr;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
-use super::condition::{Condition, InvalidCondition};
 use super::lenient::null_as_default;
+use crate::condition::{Condition, InvalidCondition};
 use crate::event::{EventKind, MessageSource};
 
 /// The name of the built-in endpoint, which is the event stream itself. It receives every event, regardless of routes.
@@ -95,6 +95,11 @@ fn enabled() -> bool {
 }
 
 impl Route {
+    /// Returns whether the condition reads `$body`.
+    pub fn reads_body(&self) -> bool {
+        self.compile().is_ok_and(|condition| condition.reads_body())
+    }
+
     /// # Errors
     /// Returns the first syntax or type error.
     pub fn compile(&self) -> Result<Condition, InvalidCondition> {

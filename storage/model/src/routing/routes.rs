@@ -6,8 +6,8 @@ use bincode::{Decode, Encode};
 
 use super::document::Routing;
 use super::route::{Enrichment, Route};
-use super::twin_use::TwinUse;
 use super::worker::RouteWorkerId;
+use crate::condition::TwinUse;
 
 /// The routes and enrichments of one version of the routing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]

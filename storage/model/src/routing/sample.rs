@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
-use super::body::{TextEncoding, UnreadableBody, declared_encoding, parse_object, trim};
-use super::condition::Subject;
+use super::unreadable::{UnreadableBody, parse_object};
+use crate::body::{TextEncoding, declared_encoding, trim};
+use crate::condition::Subject;
 use crate::plain::TOPIC_PROPERTY;
 
 /// The message of a request to `$testnew` or `$testall`.

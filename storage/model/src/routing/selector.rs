@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 
-use super::condition::{Condition, Truth};
 use super::document::Routing;
 use super::message::{Message, RoutedMessage};
 use super::route::{Enrichment, Route, contains_name};
+use crate::condition::{Condition, Truth};
 use crate::event::EventKind;
 
 /// The compiled routes and enrichments of one endpoint.

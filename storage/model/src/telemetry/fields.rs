@@ -6,19 +6,15 @@ use std::fmt::Write as _;
 
 use serde_json::Value;
 
-use super::items::{Selector, items_of};
-use super::number::replace_non_finite;
-use crate::event::{Event, SystemProperty};
-use crate::plain::TOPIC_PROPERTY;
+use super::items::{Selector, is_series, items_of};
+use crate::body::{self, Decoders, Payload, Unreadable};
+use crate::event::Record;
+use crate::id::DEVICE_PLACEHOLDER;
 
-/// Stands for the sender's id in the name of a field, in alarm rules and in the fleet's table.
-pub const DEVICE_PLACEHOLDER: &str = "{deviceId}";
-/// A body with more values is ignored.
-const MAX_VALUES: usize = 8192;
-/// A body with deeper nesting is ignored.
-const MAX_DEPTH: usize = 32;
 /// A value with a longer name is skipped.
 pub(super) const MAX_NAME_BYTES: usize = 512;
+/// In a longer array, [`Fields::to_columns`] does not name positions.
+pub(super) const MAX_LISTED_POSITIONS: usize = 16;
 /// The maximum number of fields that [`Fields::to_map`] returns.
 const MAX_LISTED_FIELDS: usize = 100;
 /// The maximum total length of their names, which can far exceed the size of the body.
@@ -27,6 +23,7 @@ const MAX_LISTED_NAME_BYTES: usize = 16 << 10;
 /// The scalar values of a message. A value's name is the message's topic or component, followed by its path in the body.
 #[derive(Debug, Clone)]
 pub struct Fields<'a> {
+    pub(super) payload: Payload<'a>,
     prefix: Cow<'a, str>,
     body: Value,
 }
@@ -38,6 +35,8 @@ pub(super) enum ItemNames {
     ByMember,
     /// As `[0]`.
     ByPosition,
+    /// Like `ByMember`, but as `[*]` in a series of readings.
+    Collapsed,
 }
 
 /// A depth-first traversal of a body.
@@ -48,52 +47,28 @@ struct Walk<'w> {
 }
 
 impl<'a> Fields<'a> {
-    /// Reads a message, whatever its content type. A body of text that is not JSON becomes a string. Returns `None` for
-    /// binary data, and for JSON that has too many values or levels.
-    pub fn of(event: &'a Event) -> Option<Self> {
-        Some(Self {
-            prefix: Cow::Borrowed(prefix(event).unwrap_or_default()),
-            body: parse(&event.body)?,
+    /// Reads a message, whatever its content type. A body of text that is not JSON becomes a string.
+    ///
+    /// # Errors
+    /// Fails for a body that cannot be decoded, or has too many values or levels.
+    pub fn of(record: &'a Record, decoders: &Decoders) -> Result<Self, Unreadable> {
+        let payload = Payload::of(record);
+        Ok(Self {
+            prefix: Cow::Borrowed(payload.topic.or(payload.component).unwrap_or_default()),
+            body: body::read(&payload, decoders)?,
+            payload,
         })
-    }
-
-    /// Like [`Fields::of`], but reads a bare `nan`, `inf` or `Infinity` as null.
-    pub fn with_non_finite(event: &'a Event) -> Option<Self> {
-        let mut fields = Self::of(event)?;
-        if fields.body.is_string()
-            && let Some(body) = parse(&replace_non_finite(&event.body))
-            && !body.is_string()
-        {
-            fields.body = body;
-        }
-        Some(fields)
-    }
-
-    /// Returns the name that a field has for one device.
-    pub fn name_for<'n>(name: &'n str, device: &str) -> Cow<'n, str> {
-        if name.contains('{') && name.contains(DEVICE_PLACEHOLDER) {
-            Cow::Owned(name.replace(DEVICE_PLACEHOLDER, device))
-        } else {
-            Cow::Borrowed(name)
-        }
     }
 
     /// Puts [`DEVICE_PLACEHOLDER`] in the topic wherever the sender's id is not part of a longer word.
     #[must_use]
-    pub fn with_placeholder(mut self, device: &str) -> Self {
-        self.prefix = Cow::Owned(with_placeholder(&self.prefix, device));
+    pub fn with_placeholder(mut self) -> Self {
+        self.prefix = Cow::Owned(with_placeholder(&self.prefix, self.payload.device));
         self
     }
 
     pub fn body(&self) -> &Value {
         &self.body
-    }
-
-    pub fn into_owned(self) -> Fields<'static> {
-        Fields {
-            prefix: Cow::Owned(self.prefix.into_owned()),
-            body: self.body,
-        }
     }
 
     /// Returns the values with this name, in the order of their arrays. `[0]` in a name selects an item by position,
@@ -130,9 +105,18 @@ impl<'a> Fields<'a> {
 
     /// Returns the last value of each of the first 100 names. Items are named by a member where possible.
     pub fn to_map(&self) -> BTreeMap<String, Value> {
+        self.list(ItemNames::ByMember)
+    }
+
+    /// Like [`Fields::to_map`], but a series of readings is one field, such as `readings[*].t`.
+    pub fn to_columns(&self) -> BTreeMap<String, Value> {
+        self.list(ItemNames::Collapsed)
+    }
+
+    fn list(&self, item_names: ItemNames) -> BTreeMap<String, Value> {
         let mut fields = BTreeMap::new();
         let mut name_bytes = 0;
-        self.visit(ItemNames::ByMember, &mut |name, value| {
+        self.visit(item_names, &mut |name, value| {
             if let Some(earlier) = fields.get_mut(name) {
                 *earlier = value.clone();
             } else if fields.len() < MAX_LISTED_FIELDS && name_bytes < MAX_LISTED_NAME_BYTES {
@@ -172,42 +156,6 @@ pub(super) fn with_placeholder(topic: &str, device: &str) -> String {
         }
     }
     replaced
-}
-
-fn parse(body: &[u8]) -> Option<Value> {
-    let text = std::str::from_utf8(body).ok()?;
-    // Devices written in C often send the string's terminator.
-    let text = text.trim_start_matches('\u{feff}').trim_end_matches('\0');
-    match serde_json::from_str::<Value>(text) {
-        Ok(body) => (count_values(&body, MAX_DEPTH)? <= MAX_VALUES).then_some(body),
-        Err(_) if text.contains(|c: char| c.is_control() && !c.is_whitespace()) => None,
-        Err(_) => Some(Value::from(text.trim_ascii())),
-    }
-}
-
-/// Returns the number of scalars, or `None` if one is nested more than `depth` levels deep.
-fn count_values(value: &Value, depth: usize) -> Option<usize> {
-    let count = |child: &Value| count_values(child, depth.checked_sub(1)?);
-    match value {
-        Value::Array(items) => items.iter().map(count).sum(),
-        Value::Object(fields) => fields.values().map(count).sum(),
-        _ => Some(1),
-    }
-}
-
-/// Returns the topic of a plain MQTT message, or the Plug and Play component of any other.
-fn prefix(event: &Event) -> Option<&str> {
-    if event
-        .system_property(SystemProperty::MqttDelivery)
-        .is_none()
-    {
-        return event.system_property(SystemProperty::Subject);
-    }
-    let (_, topic) = event
-        .properties
-        .iter()
-        .find(|(name, _)| name == TOPIC_PROPERTY)?;
-    topic.as_deref()
 }
 
 /// Passes the scalars at `path` below `value` to `found`. `is_start` tells that nothing precedes `path` in the name, so
@@ -256,14 +204,17 @@ impl Walk<'_> {
         }
         match value {
             Value::Array(array) => {
+                let is_collapsed = self.item_names == ItemNames::Collapsed
+                    && (array.len() > MAX_LISTED_POSITIONS || is_series(array));
                 for item in items_of(array) {
                     let named = match self.item_names {
-                        ItemNames::ByMember => item.name(MAX_NAME_BYTES / 2),
+                        ItemNames::ByMember | ItemNames::Collapsed => item.name(MAX_NAME_BYTES / 2),
                         ItemNames::ByPosition => None,
                     };
                     // Writing to a String can't fail.
                     let _ = match &named {
                         Some((member, name)) => write!(self.name, "[{member}={name}]"),
+                        None if is_collapsed => write!(self.name, "[*]"),
                         None => write!(self.name, "[{}]", item.index),
                     };
                     self.descend(item.value, named.map(|(member, _)| member));

@@ -6,7 +6,8 @@ use bincode::{Decode, Encode};
 use serde_json::Value;
 
 use super::fields::MAX_NAME_BYTES;
-use super::number::number_in;
+use crate::body::number_in;
+use crate::codec::Extension;
 use crate::id::{DeviceId, ModuleId};
 use crate::page::{PageRange, SortedPage};
 use crate::query::{Program, Source};
@@ -15,7 +16,7 @@ use crate::time::Timestamp;
 /// Selects a page of the table.
 #[derive(Debug, Clone, Default, Encode, Decode)]
 pub struct FleetQuery {
-    /// The columns, named as in a device's history, or with the [placeholder](super::DEVICE_PLACEHOLDER).
+    /// The columns, named as in a device's history, or with the [placeholder](crate::id::DEVICE_PLACEHOLDER).
     pub fields: Vec<String>,
     /// The condition of a twin query. Empty for all devices.
     pub condition: String,
@@ -101,6 +102,8 @@ pub struct OpenAlarms {
 /// The latest value of a field.
 #[derive(Debug, Clone, Encode, Decode)]
 pub struct FleetValue {
+    /// The time and the cause of a newer reading that is invalid, if there is one. Since level 11.
+    pub invalid: Extension<(Timestamp, String)>,
     pub json: String,
     /// When its message was enqueued.
     pub at: Timestamp,

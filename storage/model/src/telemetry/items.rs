@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use serde_json::Value;
 
 /// The name of a SenML record (RFC 8428, 4.2).
-const SENML_NAME: &str = "n";
+pub(super) const SENML_NAME: &str = "n";
 /// The prefix of the names of a SenML record and those after it (RFC 8428, 4.1).
-const SENML_BASE_NAME: &str = "bn";
+pub(super) const SENML_BASE_NAME: &str = "bn";
 /// The source of a message in OPC UA PubSub. It is the only number that names an item; others are often counters.
 const OPC_WRITER: &str = "DataSetWriterId";
 /// The members that name an item, by precedence.
@@ -21,6 +21,9 @@ const NAME_MEMBERS: [&str; 8] = [
     "id",
     "Id",
 ];
+
+/// The members that have the time of a reading, ignoring case.
+const TIME_MEMBERS: [&str; 3] = ["ts", "time", "timestamp"];
 
 /// An item of an array.
 #[derive(Debug, Clone, Copy)]
@@ -58,6 +61,19 @@ pub(super) fn items_of(array: &[Value]) -> impl Iterator<Item = Item<'_>> {
             base_name,
         }
     })
+}
+
+pub(super) fn is_time_member(key: &str) -> bool {
+    TIME_MEMBERS.iter().any(|it| it.eq_ignore_ascii_case(key))
+}
+
+/// Returns whether the items of an array have their own times.
+pub(super) fn is_series(array: &[Value]) -> bool {
+    fn has_time(value: &Value) -> bool {
+        let mut members = value.as_object().into_iter().flatten();
+        members.any(|(key, member)| is_time_member(key) || has_time(member))
+    }
+    array.iter().any(has_time)
 }
 
 impl<'v> Item<'v> {

@@ -8,6 +8,7 @@ use bincode::{Decode, Encode};
 use serde_json::Value;
 
 use super::fields::{Fields, ItemNames};
+use crate::body::Decoders;
 use crate::codec::Transient;
 use crate::event::Record;
 use crate::excerpt::abbreviate;
@@ -47,10 +48,14 @@ struct Origins {
 
 impl LatestValues {
     /// Adds a message; call this from newest to oldest. Returns `Break` when the message limit is reached.
-    pub fn add(&mut self, time: Timestamp, record: &Record) -> ControlFlow<()> {
-        let event = record.event().ok();
-        match event.as_ref().and_then(Fields::of) {
-            Some(fields) if fields.has_names() => self.add_fields(time, &fields),
+    pub fn add(
+        &mut self,
+        time: Timestamp,
+        record: &Record,
+        decoders: &Decoders,
+    ) -> ControlFlow<()> {
+        match Fields::of(record, decoders) {
+            Ok(fields) if fields.has_names() => self.add_fields(time, &fields),
             _ => self.ignored += 1,
         }
         self.messages += 1;

@@ -1,25 +1,41 @@
 //! Named measurements: one definition of a quantity, such as temperature, for all the ways in which devices send it.
 //!
-//! Nothing is stored for a measurement but its definition. The fleet's table, a device's history and alarm rules all get
-//! their [readings](SensorReading) from [`Measurement::extract`], whenever they read a message.
+//! Nothing is stored for a measurement but its definition. The fleet's table, histories, reports, alarm rules and endpoints
+//! all get their [readings](SensorReading) from [`Measurement::extract`], whenever they read a message.
 
 mod candidates;
+mod clock;
 mod extract;
+mod findings;
 mod history;
+mod parsed;
 mod pattern;
 mod preview;
+mod proposals;
 mod senml;
+mod source;
+mod warnings;
+
+use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
 
-pub(crate) use self::extract::plausible_time;
-pub use self::extract::{InvalidReading, MAX_SENSOR_LEAD, SensorReading};
+pub(crate) use self::clock::plausible_time;
+pub use self::clock::{Clock, MAX_SENSOR_LEAD, MAX_SKEW};
+pub(crate) use self::extract::Envelope;
+pub use self::extract::{InvalidReading, SensorReading};
 pub use self::history::{ReadingHistory, ReadingStats};
-pub use self::preview::{MeasurementPreview, PreviewQuery, Proposal, SourceSummary};
-use super::fields::{DEVICE_PLACEHOLDER, MAX_NAME_BYTES};
+pub use self::parsed::Parsed;
+pub use self::preview::{
+    DecoderPreview, MeasurementPreview, PreviewQuery, Proposal, SourceSummary,
+};
+pub use self::source::Source;
+pub use self::warnings::PreviewWarning;
+use crate::body::Decoders;
 use crate::etag::ETag;
+use crate::level::Level;
 
-/// Captures a part of a topic or of a key as the name of a sensor.
+/// Captures a part of a topic or of a key, or a position in an array, as the name of a sensor.
 const SENSOR_PLACEHOLDER: &str = "{sensor}";
 const MAX_UNIT_CHARS: usize = 32;
 const MAX_DECIMALS: u8 = 12;
@@ -36,22 +52,11 @@ pub struct Measurement {
     pub sources: Vec<Source>,
 }
 
-/// One place in which messages have the measurement. An empty string is not set.
-#[derive(Debug, Clone, Default, PartialEq, Encode, Decode)]
-pub struct Source {
-    /// An MQTT filter. Without one, all messages match.
-    pub topic: String,
-    /// The name of a field without its topic or component. Without one, the value is the whole body.
-    pub path: String,
-    /// The path of the sensor's name, in an array item around the value or else in the body.
-    pub sensor: String,
-    /// The path of the reading's time, which is looked up like `sensor`.
-    pub time: String,
-    /// The sensors to skip.
-    pub except: Vec<String>,
-    pub scale: Option<f64>,
-    /// Added after scaling.
-    pub offset: Option<f64>,
+/// What a hub needs to turn messages into readings.
+#[derive(Debug, Default)]
+pub struct Definitions {
+    pub decoders: Decoders,
+    pub measurements: BTreeMap<String, Measurement>,
 }
 
 // A valid definition has no NaN.
@@ -103,8 +108,21 @@ impl Measurement {
 
     /// Returns whether this definition gives all the readings that `earlier` gives.
     pub fn extends(&self, earlier: &Self) -> bool {
-        (self.min, self.max) == (earlier.min, earlier.max)
+        self.min
+            .is_none_or(|min| earlier.min.is_some_and(|it| min <= it))
+            && self
+                .max
+                .is_none_or(|max| earlier.max.is_some_and(|it| it <= max))
             && self.sources.starts_with(&earlier.sources)
+    }
+
+    /// Returns the level that a cluster needs to read the definition.
+    pub fn level(&self) -> Level {
+        self.sources
+            .iter()
+            .map(Source::level)
+            .max()
+            .unwrap_or(Level::FLOOR)
     }
 
     /// Returns whether a reading can be older than its message.
@@ -116,6 +134,12 @@ impl Measurement {
     pub(crate) fn members(&self) -> Option<Vec<&str>> {
         let sources = self.sources.iter().filter(|source| source.topic.is_empty());
         let mut names = Vec::new();
+        for source in sources.clone() {
+            let formulas = [&source.when, &source.value]
+                .into_iter()
+                .filter_map(Parsed::get);
+            names.extend(formulas.flat_map(|formula| formula.members()));
+        }
         for path in sources.flat_map(|it| [&it.path, &it.sensor, &it.time]) {
             if path.contains('{') {
                 return None;
@@ -156,54 +180,6 @@ impl Measurement {
     }
 }
 
-impl Source {
-    fn check(&self) -> Result<(), String> {
-        for (name, text) in [
-            ("topic", &self.topic),
-            ("path", &self.path),
-            ("sensor", &self.sensor),
-            ("time", &self.time),
-        ] {
-            if text.len() > MAX_NAME_BYTES {
-                return Err(format!("{name} has at most {MAX_NAME_BYTES} bytes"));
-            }
-            if name != "topic" && text.starts_with("$body") {
-                return Err(format!(
-                    "{name} is written without $body, as in `env.temperature`"
-                ));
-            }
-            let mut rest = text.replace(DEVICE_PLACEHOLDER, "");
-            if matches!(name, "topic" | "path") {
-                rest = rest.replace(SENSOR_PLACEHOLDER, "");
-            }
-            if rest.contains(['{', '}']) {
-                return Err(format!(
-                    "{name} has an unknown placeholder: there are {DEVICE_PLACEHOLDER}, and in topic and path {SENSOR_PLACEHOLDER}"
-                ));
-            }
-        }
-        pattern::check_topic(&self.topic)?;
-        pattern::check_path(&self.path)?;
-        check_finite("scale and offset", [self.scale, self.offset])?;
-        if self.scale == Some(0.0) {
-            return Err("scale must not be 0".to_owned());
-        }
-        Ok(())
-    }
-
-    /// Returns the name that the source's field has in a device's history.
-    pub fn field_name(&self) -> String {
-        let has_dot =
-            !(self.topic.is_empty() || self.path.is_empty() || self.path.starts_with('['));
-        [
-            self.topic.as_str(),
-            if has_dot { "." } else { "" },
-            &self.path,
-        ]
-        .concat()
-    }
-}
-
 fn check_finite(names: &str, numbers: [Option<f64>; 2]) -> Result<(), String> {
     let are_finite = numbers.into_iter().flatten().all(f64::is_finite);
     are_finite
@@ -212,9 +188,13 @@ fn check_finite(names: &str, numbers: [Option<f64>; 2]) -> Result<(), String> {
 }
 
 /// Rounds to 12 significant digits, which hides the errors of binary fractions.
-fn round(value: f64) -> f64 {
+pub(super) fn round(value: f64) -> f64 {
+    // Formatting is slow, and most values are exact.
+    if (value * 1000.0).round() / 1000.0 == value && value.abs() < 1e9 {
+        return value;
+    }
     format!("{value:.11e}").parse().unwrap_or(value)
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

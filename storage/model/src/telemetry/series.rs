@@ -10,10 +10,11 @@ use ring::digest::{SHA256, digest};
 use serde_json::Value;
 
 use super::fields::{Fields, ItemNames, MAX_NAME_BYTES};
-use super::number::{large_integer_in, number_in};
+use crate::body::{Decoders, large_integer_in, number_in};
 use crate::codec;
 use crate::codec::Transient;
 use crate::event::Record;
+use crate::id::with_device;
 use crate::nearest::{Reach, nearest};
 use crate::time::Timestamp;
 
@@ -90,11 +91,15 @@ impl Series {
     }
 
     /// Adds a message; call this from newest to oldest. Returns `Break` once there are too many points.
-    pub fn add(&mut self, time: Timestamp, record: &Record) -> ControlFlow<()> {
+    pub fn add(
+        &mut self,
+        time: Timestamp,
+        record: &Record,
+        decoders: &Decoders,
+    ) -> ControlFlow<()> {
         let start = Timestamp(time.0 - time.0 % self.step_ms.max(1));
-        let event = record.event().ok();
-        match event.as_ref().and_then(Fields::of) {
-            Some(fields) if fields.has_names() => self.add_fields(start, &fields),
+        match Fields::of(record, decoders) {
+            Ok(fields) if fields.has_names() => self.add_fields(start, &fields),
             _ => self.ignored += 1,
         }
         if self.has_too_many_points() {
@@ -107,7 +112,11 @@ impl Series {
     fn add_fields(&mut self, start: Timestamp, fields: &Fields<'_>) {
         for index in 0..self.fields.len() {
             // The last item of an array is its newest.
-            for value in fields.select(&self.fields[index]).into_iter().rev() {
+            for value in fields
+                .select(&with_device(&self.fields[index], fields.payload.device))
+                .into_iter()
+                .rev()
+            {
                 self.seen.insert(index);
                 self.add_value((start, index), value);
             }
@@ -210,9 +219,14 @@ impl From<Series> for ExactSeries {
 
 impl ExactSeries {
     /// As [`Series::add`].
-    pub fn add(&mut self, time: Timestamp, record: &Record) -> ControlFlow<()> {
+    pub fn add(
+        &mut self,
+        time: Timestamp,
+        record: &Record,
+        decoders: &Decoders,
+    ) -> ControlFlow<()> {
         std::mem::swap(&mut self.series.integers.0, &mut self.integers);
-        let flow = self.series.add(time, record);
+        let flow = self.series.add(time, record, decoders);
         std::mem::swap(&mut self.series.integers.0, &mut self.integers);
         flow
     }

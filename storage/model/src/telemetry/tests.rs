@@ -3,9 +3,8 @@ use std::time::Duration;
 use bytes::BytesMut;
 use serde_json::json;
 
-use super::{
-    EventQuery, ExactSeries, Fields, LatestValues, Series, csv_cell, number_in, spreadsheet_cell,
-};
+use super::{EventQuery, ExactSeries, Fields, LatestValues, Series, csv_cell, spreadsheet_cell};
+use crate::body::{Decoders, number_in};
 use crate::plain::Publish;
 use crate::{
     AuthKind, AuthMethod, AuthScope, ConnectionEpoch, Event, Generation, Identity, MessageSource,
@@ -48,7 +47,7 @@ fn latest(events: &[Event]) -> LatestValues {
     for event in events {
         assert!(
             latest
-                .add(Timestamp(1), &record("d", 1, event))
+                .add(Timestamp(1), &record("d", 1, event), &Decoders::default())
                 .is_continue()
         );
     }
@@ -66,7 +65,7 @@ fn series_of(field: &str, events: &[Event]) -> Series {
     for event in events {
         assert!(
             series
-                .add(Timestamp(1), &record("d", 1, event))
+                .add(Timestamp(1), &record("d", 1, event), &Decoders::default())
                 .is_continue()
         );
     }
@@ -126,7 +125,11 @@ fn a_series_has_points_only_for_steps_with_numbers() {
         let event = message(&format!(r#"{{"level":{value}}}"#));
         assert!(
             series
-                .add(Timestamp(time), &record("d", 1, &event))
+                .add(
+                    Timestamp(time),
+                    &record("d", 1, &event),
+                    &Decoders::default()
+                )
                 .is_continue()
         );
     }
@@ -236,7 +239,8 @@ fn a_name_selects_items_by_position_by_a_member_or_all() {
         (r#"{"a":1,"ab":2,"a.b":3,"c[*]":4}"#, "c[*]", &[4]),
     ] {
         for (event, prefix) in [(message(body), ""), (publish(body), "home/hall")] {
-            let fields = Fields::of(&event).unwrap();
+            let record = record("d", 1, &event);
+            let fields = Fields::of(&record, &Decoders::default()).unwrap();
             let dot = if prefix.is_empty() || name.starts_with('[') {
                 ""
             } else {
@@ -275,7 +279,7 @@ fn items_in_varying_order_keep_their_names() {
 #[test]
 fn text_is_the_latest_value_of_its_topic_and_binary_data_is_not() {
     for (newest, expected) in [
-        ("nan", r#"home/hall="nan""#),
+        ("nan", "home/hall=null"),
         ("ON\r\n", r#"home/hall="ON""#),
         ("", r#"home/hall="""#),
         ("\u{8}\u{1}", "home/hall=21.5"),
@@ -346,7 +350,11 @@ fn large_integers_keep_their_digits_and_only_an_exact_series_encodes_them() {
     assert_eq!(exact(&received.clone().into_series()), expected);
 
     let small = record("d", 1, &publish("5"));
-    assert!(received.add(Timestamp(1), &small).is_continue());
+    assert!(
+        received
+            .add(Timestamp(1), &small, &Decoders::default())
+            .is_continue()
+    );
     assert_eq!(
         exact(&received.into_series()),
         [None, expected[1], expected[2]]
@@ -378,8 +386,15 @@ fn a_series_that_is_resumed_at_any_message_has_the_same_points() {
         assert!(empty(2).resume(&step).is_none());
         page = empty(1).resume(&step).unwrap();
         let record = record("a", 1, &message(body));
-        assert!(page.add(Timestamp(time), &record).is_continue());
-        assert!(whole.add(Timestamp(time), &record).is_continue());
+        assert!(
+            page.add(Timestamp(time), &record, &Decoders::default())
+                .is_continue()
+        );
+        assert!(
+            whole
+                .add(Timestamp(time), &record, &Decoders::default())
+                .is_continue()
+        );
     }
     assert_eq!([describe(&page), points].concat(), describe(&whole));
 }

@@ -2,13 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use roost_model::body::Decoders;
+use roost_model::codec::Extension;
 use roost_model::event::SystemProperty;
-use roost_model::telemetry::{Fields, FleetValue, Measurement};
+use roost_model::id::with_device;
+use roost_model::telemetry::{Fields, FleetValue, InvalidReading, Measurement};
 use roost_model::{Generation, ModuleId, Record, SequenceNumber, Timestamp};
 use serde_json::Value as Json;
 
 /// Longer strings are shortened, and end in an ellipsis.
 const MAX_TEXT_BYTES: usize = 128;
+/// Is added to a measurement's column for the cells that say why its newest invalid readings are invalid.
+const INVALID: usize = 1 << 16;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Column {
@@ -41,17 +46,21 @@ pub(super) struct Cell {
     module: Option<Box<ModuleId>>,
 }
 
-impl Cell {
-    pub(super) fn to_value(&self) -> FleetValue {
+impl Row {
+    /// Returns the value of one of the row's cells.
+    pub(super) fn to_value(&self, cell: &Cell) -> FleetValue {
+        let invalid = self.cell(&cell.sensor, cell.column + INVALID);
+        let newer = invalid.filter(|it| (it.time, it.sequence) > (cell.time, cell.sequence));
         FleetValue {
-            json: self.value.to_string(),
-            at: self.time,
-            module: self.module.as_deref().cloned(),
+            invalid: Extension(Vec::from_iter(
+                newer.and_then(|it| Some((it.time, it.value.as_str()?.to_owned()))),
+            )),
+            json: cell.value.to_string(),
+            at: cell.time,
+            module: cell.module.as_deref().cloned(),
         }
     }
-}
 
-impl Row {
     pub(super) fn cells(&self) -> &[Cell] {
         &self.cells
     }
@@ -88,7 +97,7 @@ impl Row {
     /// Adds a message. Messages may come in any order, and more than once.
     pub(super) fn add(
         &mut self,
-        columns: &[Column],
+        (columns, decoders): (&[Column], &Decoders),
         sequence: SequenceNumber,
         at: Timestamp,
         record: &Record,
@@ -100,7 +109,7 @@ impl Row {
         let (Ok(sender), Ok(event)) = (record.identity(), record.event()) else {
             return;
         };
-        let Some(fields) = Fields::with_non_finite(&event) else {
+        let Ok(fields) = Fields::of(record, decoders) else {
             return;
         };
         // A plain MQTT client is a temporary module, whose messages are in its device's history.
@@ -122,26 +131,31 @@ impl Row {
                 Column::Field(_)
                     if self.is_filled_from(sequence, columns, [column].into_iter()) => {}
                 Column::Field(name) => {
-                    if let Some(value) =
-                        fields.last(&Fields::name_for(name, sender.device.as_str()))
-                    {
+                    if let Some(value) = fields.last(&with_device(name, sender.device.as_str())) {
                         self.insert(cell(String::new(), at, shortened(value)));
                     }
                 }
                 Column::Measurement(measurement) => {
                     // Adding a sensor takes time in proportion to the row, so a message adds no more than fit.
                     let mut latest = BTreeMap::new();
-                    for reading in measurement.extract(record, fields.body(), at) {
-                        latest.extend(
-                            reading
-                                .value
-                                .ok()
-                                .map(|value| (reading.sensor, (reading.time, value))),
-                        );
+                    for it in measurement.extract(record, &fields, at) {
+                        if !matches!(
+                            it.value,
+                            Err(InvalidReading::Conflict(_) | InvalidReading::NoSensor)
+                        ) {
+                            latest.insert((it.value.is_err(), it.sensor), (it.time, it.value));
+                        }
                     }
-                    for (sensor, (time, value)) in latest.into_iter().take(Measurement::MAX_SENSORS)
+                    for ((_, sensor), (time, value)) in
+                        latest.into_iter().take(Measurement::MAX_SENSORS)
                     {
-                        self.insert(cell(sensor, time, value.into()));
+                        self.insert(match value {
+                            Ok(value) => cell(sensor, time, value.into()),
+                            Err(cause) => Cell {
+                                column: column + INVALID,
+                                ..cell(sensor, time, measurement.describe(&cause).into())
+                            },
+                        });
                     }
                 }
             }

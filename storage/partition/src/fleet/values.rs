@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::ops::{ControlFlow, Range};
 
+use roost_model::body::{Decoders, decoded_size};
 use roost_model::event::EventKind;
 use roost_model::telemetry::FleetQuery;
 use roost_model::{DeviceId, SequenceNumber, Timestamp};
@@ -25,6 +26,7 @@ const STEP_BYTES: usize = 4 << 20;
 #[derive(Debug, Default)]
 pub(super) struct LatestCache {
     columns: Vec<Column>,
+    decoders: Decoders,
     rows: HashMap<Box<[u8]>, Row>,
     /// The events that have been read, or are in `unread`.
     covered: Range<SequenceNumber>,
@@ -40,17 +42,25 @@ pub(super) struct LatestCache {
 
 impl LatestCache {
     /// Adds the columns and the new events to the work. Returns the position of each column.
-    pub(super) fn prepare(&mut self, reader: &Reader, wanted: &[Column]) -> Vec<usize> {
+    pub(super) fn prepare(
+        &mut self,
+        reader: &Reader,
+        wanted: &[Column],
+        decoders: &Decoders,
+    ) -> Vec<usize> {
         let (bounds, devices) = (reader.bounds(), reader.statistics().total);
         let added = wanted
             .iter()
             .filter(|column| !self.columns.contains(column))
             .count();
         let has_deleted_devices = self.rows.len() as u64 > 2 * devices + STEP_EVENTS;
-        if self.columns.len() + added > MAX_COLUMNS || has_deleted_devices && self.unread.is_empty()
+        if self.columns.len() + added > MAX_COLUMNS
+            || self.decoders.version() != decoders.version()
+            || has_deleted_devices && self.unread.is_empty()
         {
             *self = Self {
                 version: self.version,
+                decoders: decoders.clone(),
                 ..Self::default()
             };
         }
@@ -117,6 +127,13 @@ impl LatestCache {
                 events.push((sequence, batch.header.enqueued_at, record));
             }
         }
+        let mut bytes = 0;
+        let fitting = events.iter().take_while(|(.., record)| {
+            let before = bytes;
+            bytes += decoded_size(record);
+            before < 2 * STEP_BYTES
+        });
+        events.truncate(fitting.count());
         let end = events.last().map_or(range.end, |(last, ..)| last.next());
         self.unread.extend(
             [range.start..start, end..range.end]
@@ -134,7 +151,7 @@ impl LatestCache {
                 None => self.rows.entry(key.into()).or_default(),
             };
             if *sequence >= self.first_start || !row.is_searched(self.depth) {
-                row.add(&self.columns, *sequence, *at, record);
+                row.add((&self.columns, &self.decoders), *sequence, *at, record);
             }
         }
         Ok(true)
@@ -170,7 +187,7 @@ impl LatestCache {
             Timestamp::MAX,
             self.depth,
             &mut |sequence, at, record| {
-                row.add(&self.columns, sequence, at, record);
+                row.add((&self.columns, &self.decoders), sequence, at, record);
                 if row.is_searched(self.depth)
                     || row.is_filled_from(sequence, &self.columns, 0..self.columns.len())
                 {

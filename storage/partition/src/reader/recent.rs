@@ -3,6 +3,7 @@
 use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
+use roost_model::body::decoded_size;
 use roost_model::document::HistorySettings;
 use roost_model::event::EventKind;
 use roost_model::telemetry::EventQuery;
@@ -19,6 +20,8 @@ const MAX_DEPTH: u64 = 1000;
 const MIN_WINDOW: u64 = 4096;
 /// The number of windows of the index that are searched for each message.
 const WINDOWS_PER_MESSAGE: u64 = 64;
+/// The size at which a sample of one device's messages ends.
+const SAMPLE_BYTES: usize = 1 << 20;
 /// A device's last message, by its record, can be this much older than its last event.
 const LAST_MESSAGE_MARGIN: Duration = Duration::from_secs(60);
 
@@ -35,20 +38,21 @@ impl Reader {
         SequenceNumber(next.get().saturating_sub(length))..next
     }
 
-    /// Returns up to `count` of the messages that [`Reader::search_messages`] visits.
+    /// Returns up to `count` of the messages that [`Reader::search_messages`] visits, and fewer if they are large.
     pub(crate) fn recent_messages(
         &self,
         device: &DeviceId,
         count: usize,
     ) -> Result<Vec<(Timestamp, Record)>, PartitionError> {
-        let mut messages = Vec::new();
+        let (mut messages, mut bytes) = (Vec::new(), 0);
         self.search_messages(
             device,
             Timestamp::MAX,
             count as u64,
             &mut |_, at, record| {
                 messages.push((at, record.clone()));
-                if messages.len() < count {
+                bytes += decoded_size(record);
+                if messages.len() < count && bytes < SAMPLE_BYTES {
                     ControlFlow::Continue(())
                 } else {
                     ControlFlow::Break(())

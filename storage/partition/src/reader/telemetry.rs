@@ -3,6 +3,7 @@
 use std::ops::{ControlFlow, Range};
 
 use bytes::Bytes;
+use roost_model::body::decoded_size;
 use roost_model::document::HistorySettings;
 use roost_model::telemetry::{EventQuery, ScanSummary};
 use roost_model::{BatchHeader, Record, SequenceNumber, StoredBatch, Timestamp};
@@ -327,11 +328,16 @@ impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F>
         self.bytes += records.len() as u64;
         self.last_read_at = header.enqueued_at;
         for (sequence, record) in self.matches(header, records)? {
-            self.is_exhausted = self.events >= self.budget.max_events_per_query;
+            let inflated = decoded_size(&record) - record.raw().len();
+            self.is_exhausted = self.events >= self.budget.max_events_per_query
+                || inflated > 0
+                    && self.events > 0
+                    && self.bytes >= self.budget.max_bytes_per_query.bytes();
             if self.is_exhausted || (self.visit)(sequence, header.enqueued_at, record).is_break() {
                 return Ok(ControlFlow::Break(()));
             }
             self.events += 1;
+            self.bytes += inflated as u64;
             self.advance_past(sequence..sequence.next());
         }
         self.advance_past(header.base_sequence..header.next_sequence());

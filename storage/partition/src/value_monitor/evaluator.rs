@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use roost_model::alarm::{ClearReason, MessageReader};
+use roost_model::body::decoded_size;
 use roost_model::event::EventKind;
 use roost_model::{Record, SequenceNumber, Timestamp};
 use serde_json::Value as Json;
@@ -25,7 +26,7 @@ use crate::error::PartitionError;
 use crate::reader::Reader;
 use crate::table::identity;
 
-/// The size of the events that one call of [`Evaluator::evaluate`] reads.
+/// The size of the events that one call of [`Evaluator::evaluate`] reads. It stops early if they inflate to twice that.
 const STEP_BYTES: usize = 1 << 20;
 
 /// The state of one partition's alarms under one version of the rules.
@@ -81,6 +82,7 @@ impl Evaluator {
         if range.is_empty() {
             return Ok(progress);
         }
+        let mut bytes = 0;
         // If nothing is returned, the range has only the numbers that a restore has skipped.
         for batch in self.reader.events(range.start, usize::MAX, STEP_BYTES)? {
             let at = batch.header.enqueued_at;
@@ -89,12 +91,14 @@ impl Evaluator {
                     item.map_err(|error| PartitionError::row("event", error))?;
                 progress.next = sequence.min(range.end);
                 progress.last_at = Some(at);
-                if sequence >= range.end || !self.expire_timers(at)? || self.alarms.is_full() {
+                let is_done = sequence >= range.end || bytes > 2 * STEP_BYTES;
+                if is_done || !self.expire_timers(at)? || self.alarms.is_full() {
                     return Ok(progress);
                 }
                 if record.kind() == EventKind::Telemetry {
                     self.evaluate_message(&record, sequence, at, coverage, run.as_deref_mut())?;
                     progress.messages += 1;
+                    bytes += decoded_size(&record);
                 }
                 progress.next = sequence.next();
             }
@@ -156,7 +160,8 @@ impl Evaluator {
             {
                 let mut applies = false;
                 let repeats = LazyCell::new(|| {
-                    let search = RepeatSearch { reader: &self.reader, rule, device, twin };
+                    let (reader, decoders) = (&self.reader, &self.rules.decoders);
+                    let search = RepeatSearch { reader, rule, decoders, device, twin };
                     search.run(record, &reading, sequence, at)
                 });
                 rule.conditions

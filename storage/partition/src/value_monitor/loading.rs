@@ -24,7 +24,7 @@ impl Evaluator {
     /// | its rule is gone, or its device has changed | a pending one is cancelled; the alarm monitor clears a raised one |
     /// | of a rule that is newer than this leader's copy | left alone until the rule arrives |
     /// | of the current revision | continues, with the timeout that it had under the previous rules |
-    /// | of an earlier revision, or from level 8 without its branches | [reconsidered](Self::reconsider) |
+    /// | of an earlier revision, or from an earlier level without its branches or sources | [reconsidered](Self::reconsider) |
     ///
     /// Afterwards, each alarm in memory has the current revision of its rule once the queued changes are applied.
     pub(super) fn load(
@@ -63,8 +63,11 @@ impl Evaluator {
                 Phase::of(record, is_raised).resume(self.previous_phase(device, &slot), rule, now);
             let lacks_branches =
                 record.details.progress.branches == 0 && rule.conditions.all_branches() != 1;
+            let lacks_sources = rule.conditions.has_sources()
+                && record.details.sources().0.is_empty()
+                && !record.details.progress.has_ended;
             let mut phase = Some(resumed);
-            if record.revision() != Some(rule.revision) || lacks_branches {
+            if record.revision() != Some(rule.revision) || lacks_branches || lacks_sources {
                 let messages = match &mut messages {
                     Some(messages) => messages,
                     None => messages.insert(self.latest(
@@ -186,8 +189,8 @@ impl Evaluator {
     ///
     /// | condition | [still met](Self::raising_message) | not met |
     /// |---|---|---|
-    /// | changed | continues with the new revision and branches | ends with `ruleChanged` |
-    /// | the same, but the alarm lacks its branches | continues with the branches | continues as it is |
+    /// | changed | continues with the new revision and branches | ends with `ruleChanged` or `measurementChanged` |
+    /// | the same, but the alarm lacks its branches or sources | continues with them | continues as it is |
     ///
     /// A rule on silence counts as met if its measurement has changed and still reads the sensor, but not if it has another
     /// field. So an alarm ends here only if somebody has changed its rule, and never because of an upgrade.
@@ -205,11 +208,19 @@ impl Evaluator {
         );
         let is_changed = revision != rule.revision;
         let has_same_field = matches!(&record.cause, AlarmCause::SilentField { field, .. } if *field == rule.options.field);
+        let reason = if rule
+            .conditions
+            .has_new_measurement(&record.cause, &rule.options.field)
+        {
+            ClearReason::MeasurementChanged
+        } else {
+            ClearReason::RuleChanged
+        };
         let mut raising = Vec::new();
         if !rule.is_on_silence() || has_same_field && rule.conditions.reads_measurement() {
             raising.extend(self.raising_message(record, slot, None, latest, is_changed)?);
             // The last message of one source says nothing about the others.
-            for source in record.details.sources().0.into_keys().map(Some) {
+            for source in self.sources_of(record, slot)?.into_iter().map(Some) {
                 let mut own =
                     self.latest_of(&record.device, source, slot.rule.into(), Timestamp::MAX, 0)?;
                 let latest = own.slots.remove(slot);
@@ -246,7 +257,7 @@ impl Evaluator {
             let clear = AlarmUpdate::Clear {
                 revision,
                 at: now,
-                reason: ClearReason::RuleChanged,
+                reason,
             };
             self.update(
                 record,
@@ -259,6 +270,22 @@ impl Evaluator {
             return Ok(None);
         }
         Ok(Some(phase))
+    }
+
+    /// Returns the stored sources of an alarm, or else that of the message that started it.
+    fn sources_of(
+        &mut self,
+        record: &AlarmRecord,
+        slot: &Slot,
+    ) -> Result<Vec<u32>, PartitionError> {
+        let stored = record.details.sources().0;
+        if !stored.is_empty() || !self.rules.all[slot.rule].conditions.has_sources() {
+            return Ok(stored.into_keys().collect());
+        }
+        let mut first = self.latest(&record.device, slot.rule.into(), record.message_at(), 1)?;
+        Ok(Vec::from_iter(
+            first.slots.remove(slot).and_then(|it| it.raising?.0.source),
+        ))
     }
 
     /// Returns a message that meets the condition, with all branches that still hold.

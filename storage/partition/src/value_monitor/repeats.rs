@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use roost_model::alarm::{FaultKind, Reading, ValueConditions, Verdict};
+use roost_model::body::Decoders;
 use roost_model::telemetry::MAX_SENSOR_LEAD;
 use roost_model::{Record, SequenceNumber, Timestamp};
 use serde_json::Value as Json;
@@ -26,6 +27,7 @@ type Series = (String, Option<u32>);
 pub(super) struct RepeatSearch<'a> {
     pub(super) reader: &'a Reader,
     pub(super) rule: &'a Rule,
+    pub(super) decoders: &'a Decoders,
     pub(super) device: Device,
     pub(super) twin: &'a Json,
 }
@@ -52,7 +54,10 @@ impl RepeatSearch<'_> {
         for (series, times) in &repeats.0 {
             oldest.extend(times.keys().next().map(|time| (series.clone(), *time)));
         }
-        let mut messages = ValueConditions::message_reader([&self.rule.conditions].into_iter());
+        let mut messages = ValueConditions::message_reader(
+            [&self.rule.conditions].into_iter(),
+            self.decoders.clone(),
+        );
         let mut searched = 0;
         let sender = identity::parse_key(record.identity_key())?;
         self.reader

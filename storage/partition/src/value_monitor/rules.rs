@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_model::alarm::{MessageReader, Severity, ValueConditions};
+use roost_model::body::Decoders;
 use roost_model::document::{AlarmRules, RuleOptions};
 use roost_model::query::Program;
 use roost_model::{ETag, Level, Timestamp};
@@ -19,6 +20,7 @@ pub(super) struct Rules {
     pub(super) last_revision: Timestamp,
     /// Whether a reading is skipped if an earlier message had its sensor and time.
     pub(super) skips_repeats: bool,
+    pub(super) decoders: Decoders,
 }
 
 /// A rule on values, or on a silent field.
@@ -69,6 +71,7 @@ impl Rules {
             all: all.into(),
             last_revision: rules.last_created_at,
             skips_repeats: level >= Level::V0_8,
+            decoders: rules.compile_decoders().map_err(invalid)?,
         }))
     }
 
@@ -90,7 +93,10 @@ impl Rules {
     }
 
     pub(super) fn message_reader(&self) -> MessageReader {
-        ValueConditions::message_reader(self.all.iter().map(|rule| &rule.conditions))
+        ValueConditions::message_reader(
+            self.all.iter().map(|rule| &rule.conditions),
+            self.decoders.clone(),
+        )
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roost_model::alarm::{AlarmRecord, CoverageCounts, FaultKind, UnjudgedDevice, ValueCause};
+use roost_model::body::Unreadable;
 use roost_model::page::{PageRange, SortedPage};
 use roost_model::{DeviceId, ETag, Timestamp};
 
@@ -167,7 +168,7 @@ impl RuleSurvey {
                 Status::NoMessage => {
                     FaultKind::NoMessage.with_text("no message of the device was found")
                 }
-                Status::Binary => FaultKind::Unreadable.with_text("the body is binary"),
+                Status::Binary => FaultKind::Unreadable.with_text(Unreadable::Binary.to_string()),
                 _ => FaultKind::NoField.with_text(format!("no recent message has {names}")),
             });
             let (sensor, at) = finding

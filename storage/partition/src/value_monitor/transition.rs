@@ -13,8 +13,8 @@
 //! is pending from the field's first value on, and each value restarts its timer.
 
 use roost_model::alarm::{
-    AlarmCause, AlarmDetails, AlarmId, AlarmProgress, AlarmRecord, AlarmSources, ClearReason,
-    ValueCause, Verdict,
+    AlarmCause, AlarmDetails, AlarmField, AlarmId, AlarmProgress, AlarmRecord, AlarmSources,
+    ClearReason, ValueCause, Verdict,
 };
 use roost_model::{DeviceId, Generation, Timestamp};
 
@@ -68,6 +68,11 @@ impl Transition<'_> {
         } else {
             AlarmCause::Value(cause)
         };
+        let mut extension = sources.to_extension();
+        let unit = Some(rule.conditions.unit()).filter(|it| !it.is_empty());
+        extension
+            .0
+            .extend(unit.map(|it| AlarmField::Unit(it.to_owned())));
         let alarm = Box::new(AlarmRecord {
             device: self.device.clone(),
             generation,
@@ -78,7 +83,7 @@ impl Transition<'_> {
             cause,
             acknowledgement: None,
             details: AlarmDetails {
-                extension: sources.to_extension(),
+                extension,
                 sensor: self.sensor.to_owned(),
                 sensor_time: verdict.time,
                 progress,

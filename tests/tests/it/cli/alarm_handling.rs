@@ -22,6 +22,7 @@ async fn the_alarms_of_sensors_are_handled_and_survive_a_restore() {
     Box::pin(site.acknowledge_and_clear()).await;
     Box::pin(site.mute_and_restore()).await;
     Box::pin(site.change_rule()).await;
+    Box::pin(site.load_shown_documents()).await;
 }
 
 impl Site {
@@ -82,6 +83,16 @@ impl Site {
         self.until_open("alarm list --unacknowledged", &["a", "b", "r"])
             .await;
         assert_eq!(self.json("alarm mutes").await, json!([]));
+
+        println!("a mistyped sensor causes a warning, unlike one that may merely have no alarm");
+        let warning = "no open alarm or measurement has the sensor A, did you mean a?";
+        for (sensor, warnings) in [("A", json!([warning])), ("z", Value::Null)] {
+            let mute = self
+                .json(&format!("alarm mute gateway --sensor {sensor} --for 1h"))
+                .await;
+            assert_eq!(mute["warnings"], warnings);
+            self.run(&format!("alarm unmute {}", mute["id"])).await;
+        }
     }
 
     async fn show_fleet(&self) {
@@ -183,6 +194,57 @@ impl Site {
             .json("alarm rule create warm --replace --when $body.t>15")
             .await;
         assert_eq!(replaced["per"], Value::Null);
+    }
+
+    async fn load_shown_documents(&self) {
+        let file = path_in(self.hub.folder(), "shown.json");
+        let save = async |line: &str| {
+            let shown = self.json(line).await;
+            std::fs::write(&file, shown.to_string()).unwrap();
+            shown
+        };
+        println!("a rule is copied, and an option overrides the file");
+        self.run("alarm rule update warm --for 5m --per $body.id")
+            .await;
+        let shown = save("alarm rule show warm").await;
+        let copy = self
+            .json(&format!("alarm rule create copy --file {file} --for 6m"))
+            .await;
+        assert_eq!(
+            [&copy["raiseWhen"], &copy["per"]],
+            [&shown["raiseWhen"], &shown["per"]]
+        );
+        assert_eq!(copy["for"], "6m");
+
+        println!("a configuration is copied with its condition");
+        self.run(r#"configuration create base --where * --priority 3 --content {"a":1}"#)
+            .await;
+        let shown = save("configuration show base").await;
+        let copy = self
+            .json(&format!("configuration create copy --file {file}"))
+            .await;
+        for field in ["targetCondition", "priority", "content"] {
+            assert_eq!(copy[field], shown[field]);
+        }
+        let error = self
+            .try_run(r#"configuration create all --content {"a":1}"#)
+            .await;
+        assert!(error.unwrap_err().to_string().contains("--where"));
+
+        println!("the hub's settings are loaded again");
+        let shown = save("hub show").await;
+        self.run("hub set limits.max_twin_depth=12").await;
+        self.run(&format!("hub set --file {file}")).await;
+        assert_eq!(self.json("hub show").await, shown);
+
+        println!("the dry run of a routing changes nothing");
+        let routing =
+            json!({"endpoints": {"http": [{"name": "hook", "url": "https://127.0.0.1:1/"}]}});
+        std::fs::write(&file, routing.to_string()).unwrap();
+        let text = self.run(&format!("route import {file} --dry-run")).await;
+        assert!(text.contains("would create endpoint hook"), "{text}");
+        assert!(!self.run("route export").await.contains("hook"));
+        assert_eq!(self.json("enrichment list").await, json!([]));
     }
 
     pub(super) async fn send(&self, device: &TestDevice, body: Value) {

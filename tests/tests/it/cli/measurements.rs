@@ -50,10 +50,11 @@ async fn warn_of_plain_fields(site: &Site) {
 
 async fn define_and_read(site: &Site) {
     let printed = site
-        .run("measurement set temperature --unit °C --decimals 1 --max 125")
+        .run("measurement set temperature --unit °C --decimals 1 --max 125 --sensor probe")
         .await;
     assert!(
-        printed.contains("2 of 2 sampled devices") && printed.contains(r#"{"path":"tempF"}"#),
+        printed.contains("2 of 2 sampled devices")
+            && printed.contains(r#"{"path":"tempF","name":"tempF"}"#),
         "{printed}"
     );
     let table = site
@@ -149,13 +150,43 @@ async fn raise_and_delete(site: &Site) {
         assert_eq!(page["total"], count);
     }
 
+    Box::pin(change_while_in_use(site)).await;
     let error = site
         .try_run("measurement delete temperature --yes")
         .await
         .unwrap_err()
         .to_string();
-    assert!(error.contains("first: warm"), "{error}");
+    assert!(error.contains("first: alarm rule warm"), "{error}");
     site.run("alarm rule delete warm --yes").await;
     site.run("measurement delete temperature --yes").await;
     assert_eq!(site.json("measurement list").await, json!([]));
+}
+
+async fn change_while_in_use(site: &Site) {
+    let before = site.run("measurement show temperature").await;
+    for (options, cause) in [
+        ("--unit K", "--relabel"),
+        ("--scale 0.1", "--force"),
+        ("--max 20", "--force"),
+    ] {
+        let error = site
+            .try_run(&format!("measurement set temperature {options}"))
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains(cause) && error.contains("alarm rule warm"),
+            "{error}"
+        );
+    }
+    assert_eq!(site.run("measurement show temperature").await, before);
+    site.run("measurement set temperature --max 200 --decimals 2")
+        .await;
+    site.run("measurement set temperature --unit degC --relabel")
+        .await;
+    assert_eq!(site.json("alarm list").await[0]["unit"], "°C");
+    site.run("measurement set temperature --scale 0.1 --force")
+        .await;
+    site.until_shown("alarm history --json", "measurementChanged")
+        .await;
 }

@@ -85,6 +85,11 @@ GET    /measurements                                                   O S
 GET    /measurements/{name}                                            O S
 PUT    /measurements/{name}                                            O S
 DELETE /measurements/{name}                                            O S
+GET    /decoders                                                       O S
+GET    /decoders/{name}                                                O S
+PUT    /decoders/{name}                                                O S
+DELETE /decoders/{name}                                                O S
+GET    /readings                                                       O S
 GET    /devices/{id}/readings                                          O S
 GET    /configurations                                                 O S
 POST   /configurations/testQueries                                     O S
@@ -395,6 +400,7 @@ async fn a_token_for_one_device_or_path_does_not_reach_the_fleet() {
         ("", Method::GET, "/fleet/values?device=scoped", 200),
         ("fleet", Method::GET, "/fleet/values", 401),
         ("fleet", Method::GET, "/fleet/fields", 401),
+        ("readings", Method::GET, "/readings?measurement=t", 401),
         (
             "devices/scoped",
             Method::GET,

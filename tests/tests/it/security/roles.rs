@@ -62,6 +62,8 @@ const ROLES: &str = "
 /alarms                                             rtgCo   tCo
 /fleet                                              rtgCo   -
 /measurements                                       rtgCo   Co
+/decoders                                           rtgCo   Co
+/readings                                           rtgCo   -
 /messages/serviceBound                              cCo     cCo
 /messages/events/consumerGroups/{cg}/partitions     rctgCo  cCo
 /messages                                           rctgCo  Co

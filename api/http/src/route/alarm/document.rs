@@ -50,6 +50,7 @@ pub(super) fn alarm(record: AlarmRecord) -> Alarm {
     }
     let details = record.details;
     alarm.sensor = non_empty(&details.sensor);
+    alarm.unit = details.unit().map(str::to_owned);
     alarm.sensor_time = details.sensor_time.map(Timestamp::to_iso);
     alarm.cleared_by = details.cleared_by;
     let notes = details.notes.into_iter().map(|note| AlarmNote {

@@ -1,10 +1,17 @@
 //! `/alarms/mutes`: the times during which alarms are raised without their events.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use roost_actors::{HubClient, HubError};
 use roost_admin::alarm::{AlarmMute, AlarmMuteRequest};
 use roost_admin::non_empty;
 use roost_model::Action;
 use roost_model::alarm::{Acknowledgement, AlarmMute as StoredMute};
+use roost_model::nearest::{Reach, nearest};
+use roost_model::telemetry::FleetQuery;
 use roost_service::prelude::*;
+use tokio::time::timeout;
 
 use super::open::caller_name;
 use super::request::{parse_device, parse_duration, parse_time};
@@ -12,6 +19,9 @@ use crate::audit::{ChangedItem, Effect, Record};
 use crate::call::Call;
 use crate::error::{ApiError, Code};
 use crate::respond::{self, HandlerResult};
+
+/// How long the response to a new mute waits for the check of its sensor.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Lists the mutes that have not ended. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms/mutes",
@@ -37,7 +47,18 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
     authorize(&call, &mute)?;
     let id = Box::pin(call.hub().mute_alarms(&mute)).await?;
     Record::set_subject(&call.request, &id.to_string());
-    respond::document(&to_document(id, mute))
+    let mut warnings = Vec::new();
+    // The mute is stored, so a failed check must not fail the request.
+    if call.allows(Action::ReadTwins)
+        && let Ok(Ok(warning)) =
+            timeout(CHECK_TIMEOUT, Box::pin(check_sensor(call.hub(), &mute))).await
+    {
+        warnings.extend(warning);
+    }
+    respond::document(&AlarmMute {
+        warnings,
+        ..to_document(id, mute)
+    })
 }
 
 /// Ends a mute. A mute of all devices also needs `write-configurations`. Roost extension.
@@ -65,6 +86,48 @@ fn authorize(call: &Call, mute: &StoredMute) -> Result<(), ApiError> {
         call.require(Action::WriteConfigurations)?;
     }
     Ok(())
+}
+
+/// Returns a warning if the mute's sensor seems to be mistyped.
+///
+/// The sensors of a rule with `per` are known only while they have alarms. Unless all sensors are known, only a name
+/// that resembles a known one causes a warning.
+async fn check_sensor(hub: &HubClient, mute: &StoredMute) -> Result<Option<String>, HubError> {
+    let Some(sensor) = mute.sensor.as_deref() else {
+        return Ok(None);
+    };
+    let mut rules = hub.alarm_rules()?;
+    rules.retain(|name, rule| rule.has_sensors() && mute.rule.as_ref().is_none_or(|it| it == name));
+    let mut are_all_known = rules.values().all(|rule| rule.measurement().is_some());
+    let only_device = mute.devices.first().filter(|_| mute.devices.len() == 1);
+    let open = hub.open_alarms(
+        mute.rule.as_deref(),
+        only_device,
+        None,
+        FleetQuery::MAX_ROWS,
+    );
+    let (mut alarms, _) = open.await?;
+    alarms.retain(|alarm| mute.devices.is_empty() || mute.devices.contains(&alarm.device));
+    let mut known = BTreeSet::from_iter(alarms.into_iter().map(|alarm| alarm.details.sensor));
+    let measurements = BTreeSet::from_iter(rules.values().filter_map(|rule| rule.measurement()));
+    if !measurements.is_empty() {
+        let mut query = FleetQuery::default();
+        query.devices.extend(mute.devices.iter().cloned());
+        query.range.limit = FleetQuery::MAX_ROWS;
+        let page = hub.fleet(query, &Vec::from_iter(measurements)).await?;
+        are_all_known &= page.is_complete && page.rows.total == page.rows.items.len() as u64;
+        known.extend(page.rows.items.into_iter().map(|(_, row)| row.sensor));
+    }
+    if known.contains(sensor) {
+        return Ok(None);
+    }
+    let warning = format!("no open alarm or measurement has the sensor {sensor}");
+    Ok(
+        match nearest(sensor, known.iter().map(String::as_str), Reach::Mistyped) {
+            Some(near) => Some(format!("{warning}, did you mean {near}?")),
+            None => are_all_known.then_some(warning),
+        },
+    )
 }
 
 fn parse(request: AlarmMuteRequest, author: Acknowledgement) -> Result<StoredMute, ApiError> {
@@ -125,5 +188,6 @@ fn to_document(id: u64, mute: StoredMute) -> AlarmMute {
         note: non_empty(&mute.note),
         created_by: mute.author.by,
         created_time: mute.author.at.to_iso(),
+        warnings: Vec::new(),
     }
 }

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use roost_actors::HubError;
 use roost_actors::client::HubClient;
 use roost_model::document::AlarmRule;
-use roost_model::telemetry::{Fields, Measurement, MeasurementPreview, PreviewQuery, Proposal};
+use roost_model::id::with_device;
+use roost_model::telemetry::{Measurement, MeasurementPreview, PreviewQuery, Proposal};
 use roost_service::prelude::*;
 
 /// The number of fields that a warning names.
@@ -34,21 +35,49 @@ pub(super) async fn find_warnings(
         .await?;
         let unused = found.proposals(&query);
         let unused = describe(unused.iter().filter(|it| it.is_exact).collect());
-        return Ok(Vec::from_iter(unused.map(|fields| {
-            format!("the measurement {name} has no source for {fields}")
-        })));
+        let unused =
+            unused.map(|fields| format!("the measurement {name} has no source for {fields}"));
+        let doubts = found.doubts(&query.measurement).into_iter();
+        let doubts = doubts.map(|it| format!("in the measurement {name}, {}", it.text));
+        return Ok(unused.into_iter().chain(doubts).collect());
     }
     let Some(field) = rule.only_field().filter(|it| !it.is_empty()) else {
         return Ok(Vec::new());
     };
     let key = field.rsplit(['.', ']', '/']).next().unwrap_or_default();
-    let (found, _) = preview(PreviewQuery::new(
-        key,
-        Measurement::default(),
-        Some(&format!("{key:.64}")),
-    ))
-    .await?;
-    Ok(field_warnings(rule, &field, key, &found))
+    let like = format!("{key:.64}");
+    let (found, _) = preview(PreviewQuery::new(key, Measurement::default(), Some(&like))).await?;
+    let mut warnings = field_warnings(rule, &field, key, &found);
+    let own = found
+        .fields()
+        .filter(|it| is_read_by(it, &field) && it.source.sensor.is_empty());
+    let sources = Vec::from_iter(
+        own.map(|it| it.source.clone())
+            .take(Measurement::MAX_SOURCES),
+    );
+    if rule.options.per.is_empty() && !field.contains('[') && !sources.is_empty() {
+        let measurement = Measurement {
+            sources,
+            ..Measurement::default()
+        };
+        let (found, _) = preview(PreviewQuery::new(key, measurement, Some(&like))).await?;
+        let mut mixed = found
+            .sources
+            .iter()
+            .filter_map(|it| Some((it.example.as_ref()?, it.recurring_member()?)));
+        warnings.extend(
+            mixed
+                .next()
+                .map(|(device, member)| describe_mixed(device.as_str(), &field, member)),
+        );
+    }
+    Ok(warnings)
+}
+
+fn describe_mixed(device: &str, field: &str, member: &str) -> String {
+    format!(
+        "device {device} sends {field:.128} for several values of {member:.128}, which clear each other's alarm: set per, or use a measurement"
+    )
 }
 
 fn field_warnings(
@@ -66,15 +95,13 @@ fn field_warnings(
             .skip(1)
             .filter_map(|rest| Some(rest.split_once(']')?.0))
     };
-    if let Some(mixed) = own.iter().find(|it| !it.source.sensor.is_empty())
+    if let Some(mixed) = own
+        .iter()
+        .find(|it| !it.source.sensor.is_empty() && it.summary.sensors.len() > 1)
         && rule.options.per.is_empty()
         && selectors().all(|it| it == "*")
     {
-        warnings.push(format!(
-            "device {} sends {field:.128} for several values of {:.128}, which clear each other's alarm: set per, or use a measurement",
-            example(mixed),
-            mixed.source.sensor
-        ));
+        warnings.push(describe_mixed(example(mixed), field, &mixed.source.sensor));
     }
     if let Some(timed) = own.iter().find(|it| !it.source.time.is_empty())
         && selectors().any(|it| it.parse::<usize>().is_ok())
@@ -107,7 +134,7 @@ fn field_warnings(
 /// Returns whether a rule's field is the proposed one, apart from its component and the items that it selects.
 fn is_read_by(proposal: &Proposal, field: &str) -> bool {
     let normalize = |name: &str| {
-        let name = Fields::name_for(name, example(proposal));
+        let name = with_device(name, example(proposal));
         String::from_iter(name.split(['[', ']']).step_by(2))
     };
     let (field, source) = (normalize(field), &proposal.source);

@@ -7,6 +7,7 @@ use actix_web::HttpResponse;
 use actix_web::http::header;
 use roost_admin::telemetry::{LatestTelemetry, TelemetryPage, TelemetrySeries};
 use roost_model::Identity;
+use roost_model::body::decoded_size;
 use roost_service::prelude::*;
 
 use self::parameters::{PageParameters, SeriesParameters};
@@ -152,15 +153,16 @@ async fn page(call: &Call, identity: &Identity) -> HandlerResult {
     }
     let bytes: usize = events
         .iter()
-        .map(|(_, event)| event.record.raw().len() + EVENT_OVERHEAD_BYTES)
+        .map(|(_, event)| decoded_size(&event.record) + EVENT_OVERHEAD_BYTES)
         .sum();
+    let decoders = call.hub().context.definitions().decoders.clone();
     let factor = if with_fields { FIELDS_COST_FACTOR } else { 1 };
     respond::large_document(bytes * factor, move || {
         let documents: Result<Vec<_>, _> = events
             .iter()
             .map(|(partition, event)| {
                 if with_fields {
-                    EventDocument::with_fields(*partition, event)
+                    EventDocument::with_fields(*partition, event, &decoders)
                 } else {
                     EventDocument::new(*partition, event)
                 }

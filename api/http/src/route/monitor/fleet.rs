@@ -61,11 +61,16 @@ pub(crate) async fn values(call: Call) -> HandlerResult {
         if let Some(cursor) = cursor {
             response.insert_header((CURSOR_HEADER, cursor));
         }
+        let units = measurements
+            .iter()
+            .map(|name| Ok(call.hub().measurement(name)?.unit));
+        let units = units.collect::<Result<Vec<_>, ApiError>>()?;
         let csv = offload::always(move || {
             Ok(to_csv(
                 rows.into_iter().map(|(_, row)| row),
                 &names,
                 &measurements,
+                &units,
             ))
         })
         .await?;
@@ -192,7 +197,10 @@ fn to_document(found: SensorRow, fields: &[String], measurements: &[String]) -> 
             .zip(&row.values[first..])
             .filter_map(|(name, found)| {
                 let found = found.as_ref()?;
+                let invalid = found.invalid.0.first();
                 let cell = FleetValue {
+                    invalid_time: invalid.map(|(time, _)| time.to_iso()),
+                    invalid_cause: invalid.map(|(_, cause)| cause.clone()),
                     value: serde_json::from_str(&found.json).ok()?,
                     time: found.at.to_iso(),
                     module_id: found
@@ -221,8 +229,10 @@ fn to_csv(
     rows: impl Iterator<Item = SensorRow>,
     fields: &[String],
     measurements: &[String],
+    units: &[String],
 ) -> String {
     let headings = FleetDevice::columns(fields, measurements);
-    let rows = rows.map(|row| to_document(row, fields, measurements).cells(fields, measurements));
+    let rows =
+        rows.map(|row| to_document(row, fields, measurements).cells(fields, measurements, units));
     spreadsheet_file(headings.iter().map(String::as_str), rows)
 }

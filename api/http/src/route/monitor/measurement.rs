@@ -5,6 +5,7 @@ use roost_admin::measurement::{Measurement, MeasurementPreview};
 use roost_model::document::{AlarmRules, find_measurement};
 use roost_model::telemetry::{self, PreviewQuery};
 use roost_model::{ErrorCode, Precondition};
+use roost_service::Consent;
 use roost_service::prelude::*;
 
 use crate::audit::Record;
@@ -52,11 +53,13 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
             description = "Stores nothing, and returns a preview with proposals. It also needs `read-events`"),
         ("like" = Option<String>, Query,
             description = "With `dryRun`: propose fields that contain this; by default the name's first four letters"),
+        ("force" = Option<bool>, Query, description = "Allows a change of the readings although rules or endpoints read them"),
+        ("relabel" = Option<bool>, Query, description = "Allows a change of the unit in that case. Nothing is converted"),
         ("If-Match" = Option<String>, Header, description = "Replace it only if it has this ETag; `*` is ignored")),
     request_body = Measurement,
     responses(
         (status = 200, body = MeasurementOrPreview, headers(("ETag" = String))),
-        (status = 409), (status = 412), (status = 503))))]
+        (status = 409, description = "The change needs `force` or `relabel`"), (status = 412), (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let is_dry_run = call.query.flag("dryRun")?;
     if is_dry_run {
@@ -77,18 +80,73 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let details = serde_json::to_string(&document).map_err(ApiError::internal)?;
     Record::set_details(&call.request, &format!("{details:.2048}"));
     let measurement = document.into();
-    Box::pin(
+    let saving =
         call.hub()
-            .save_measurement(name, &measurement, precondition(&call)),
-    )
-    .await?;
-    tagged(name, measurement)
+            .save_measurement(name, &measurement, precondition(&call), consent(&call)?);
+    match Box::pin(saving).await {
+        Err(error) if error.code() == ErrorCode::GenericConflict => {
+            let effects = Box::pin(describe_change(&call, name, &measurement)).await;
+            Err(ApiError::new(
+                error.code(),
+                format!("{error}{}", effects.unwrap_or_default()),
+            ))
+        }
+        result => tagged(name, result.map(|()| measurement)?),
+    }
+}
+
+/// Returns sentences about the open alarms of a measurement, and its sampled values before and after a change.
+async fn describe_change(
+    call: &Call,
+    name: &str,
+    changed: &telemetry::Measurement,
+) -> Result<String, ApiError> {
+    let (hub, mut text) = (call.hub(), String::new());
+    let counts = hub.alarm_counts().await?;
+    for (rule_name, rule) in hub.alarm_rules()? {
+        if rule.measurement().as_deref() == Some(name) {
+            let open = counts.get(&rule.created_at).map_or(0, |it| it.open);
+            let warnings = rule
+                .range_warnings(changed)
+                .into_iter()
+                .map(|it| format!(". Its {it}"));
+            text += &format!(
+                ". The rule {rule_name} has {open} open {}{}",
+                if open == 1 { "alarm" } else { "alarms" },
+                String::from_iter(warnings)
+            );
+        }
+    }
+    if call.require_all_events("a sample").is_ok() {
+        for (when, measurement) in [("Now", &hub.measurement(name)?), ("Afterwards", changed)] {
+            let query = PreviewQuery::new(name, measurement.clone(), None);
+            let sources = hub.preview_measurement(&query).await?.sources;
+            let invalid: u64 = sources.iter().map(|it| it.invalid).sum();
+            let valid = sources
+                .iter()
+                .filter_map(|it| it.stats)
+                .reduce(|mut all, stats| {
+                    all.merge(stats);
+                    all
+                });
+            let valid = valid.map_or("0 valid".to_owned(), |it| {
+                format!(
+                    "{} valid ({} to {})",
+                    it.count,
+                    measurement.format(it.min),
+                    measurement.format(it.max)
+                )
+            });
+            text += &format!(". {when}, the sampled readings are {valid} and {invalid} invalid");
+        }
+    }
+    Ok(text)
 }
 
 /// Deletes a measurement. Stored events stay. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/measurements/{name}", operation_id = "deleteMeasurement",
     params(("If-Match" = Option<String>, Header, description = "Delete it only if it has this ETag")),
-    responses((status = 204), (status = 404), (status = 409, description = "Alarm rules read it"), (status = 412), (status = 503))))]
+    responses((status = 204), (status = 404), (status = 409, description = "Alarm rules or endpoints read it"), (status = 412), (status = 503))))]
 pub(crate) async fn delete(call: Call) -> HandlerResult {
     Box::pin(
         call.hub()
@@ -110,8 +168,15 @@ async fn preview(call: &Call, name: &str, measurement: telemetry::Measurement) -
     respond::document(&offload::always(move || Ok(MeasurementPreview::new(found, &query))).await?)
 }
 
+pub(super) fn consent(call: &Call) -> Result<Consent, ApiError> {
+    Ok(Consent {
+        force: call.query.flag("force")?,
+        relabel: call.query.flag("relabel")?,
+    })
+}
+
 /// Ignores `*`, which some clients send with every request.
-fn precondition(call: &Call) -> Precondition {
+pub(super) fn precondition(call: &Call) -> Precondition {
     if_match(call.headers())
         .filter(|given| *given != Precondition::Any)
         .unwrap_or_default()

@@ -3,17 +3,14 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use actix_web::http::header::{HeaderName, HeaderValue};
+use actix_web::http::header::HeaderValue;
 use futures::future::join_all;
-use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use roost_actors::{HubClient, ReadFrom};
 use roost_model::routing::{Message, Route, Routing};
 use roost_model::{PartitionId, SequenceNumber, Timestamp};
 use tokio::time::timeout;
 
-/// A JSON array of warnings, percent-encoded. They cannot be in the body, which clients send back.
-pub(super) const HEADER: HeaderName = HeaderName::from_static("roost-warnings");
-const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+use crate::headers::encode_warnings;
 
 /// The partitions that are read: those with the newest events.
 const MAX_PARTITIONS: usize = 8;
@@ -21,8 +18,6 @@ const MAX_PARTITIONS: usize = 8;
 const MAX_EVENTS: u16 = 32;
 /// The changed routes that are examined.
 const MAX_ROUTES: usize = 16;
-/// Proxies limit the size of a response's headers.
-const MAX_HEADER_BYTES: usize = 2048;
 /// A partition that takes longer is left out with a warning, because the routing is saved already.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -40,7 +35,7 @@ pub(super) async fn header(
     let mut warnings = Vec::from_iter(describe_omissions(changed.len(), unread));
     let examined = changed.iter().take(MAX_ROUTES);
     warnings.extend(examined.filter_map(|route| route.warning(&recent)));
-    encode(&warnings)
+    encode_warnings(&warnings)
 }
 
 /// Says what was not checked, given the numbers of changed routes and of partitions that could not be read.
@@ -108,20 +103,12 @@ async fn events_before(
     let from = ReadFrom::Sequence(gaps.rewind(end, MAX_EVENTS.into()));
     let read = Box::pin(hub.read_events(partition, from, MAX_EVENTS.into(), Duration::ZERO));
     let page = timeout(READ_TIMEOUT, read).await.ok()?.ok()?;
+    let decoders = &hub.context.definitions().decoders;
     let messages = page.events.iter().filter_map(|event| {
-        Message::decode(partition, event.sequence, event.enqueued_at, &event.record).ok()
+        let message = Message::decode(partition, event.sequence, event.enqueued_at, &event.record);
+        Some(message.ok()?.with_decoders(&event.record, decoders))
     });
     Some(messages.collect())
-}
-
-/// Encodes as many of the warnings as fit.
-fn encode(warnings: &[String]) -> Option<HeaderValue> {
-    (1..=warnings.len()).rev().find_map(|count| {
-        let json = serde_json::to_string(&warnings[..count]).ok()?;
-        let text = utf8_percent_encode(&json, ESCAPED).to_string();
-        let value = HeaderValue::from_str(&text).ok();
-        value.filter(|_| text.len() <= MAX_HEADER_BYTES)
-    })
 }
 
 #[cfg(test)]

@@ -83,7 +83,7 @@ routes! {
     GET    "/admin/routing"                            ManageHub      => routing::get
         {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     PUT    "/admin/routing"                            ManageHub      => routing::put
-        {extension, audit("change routing"), bounds(Buffered, Unthrottled, Documents)},
+        ["dryRun"] {extension, audit("change routing"), bounds(Buffered, Unthrottled, Documents)},
     GET    "/admin/routing/health"                     ReadRoutingHealth => routing_health::get
         {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     POST   "/admin/routing/endpoints/{name}/test"      ManageHub      => endpoint_test::run

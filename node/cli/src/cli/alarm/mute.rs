@@ -103,6 +103,9 @@ impl MuteArgs {
         };
         let response = client.send_json(Method::POST, PATH, &request).await?;
         let mute: Received<AlarmMute> = response.json().await?;
+        for warning in &mute.warnings {
+            input::warn(warning);
+        }
         if self.json {
             outln!("{}", pretty_json(&mute)?);
         } else {

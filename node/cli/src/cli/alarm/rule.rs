@@ -5,6 +5,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use roost::output::{Paint, out, outln, pretty_json};
 use roost_admin::alarm::{AlarmRule, AlarmRuleRequest, AlarmSeverity};
 use roost_model::ErrorCode;
+use serde_json::{Map, Value, json};
 
 use super::options::{RuleOptions, remove_omitted};
 use super::{coverage, tables};
@@ -50,10 +51,13 @@ pub(super) enum RuleCommand {
 }
 
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("trigger").args(["when", "silent_for"]).required(true)))]
+#[command(group(ArgGroup::new("trigger").args(["when", "silent_for", "file"]).required(true).multiple(true)))]
 pub(super) struct CreateArgs {
     #[command(flatten)]
     rule: RuleArgs,
+    /// The rule as `show --json` prints it, which the other options override; - is standard input
+    #[arg(long, value_name = "FILE")]
+    file: Option<String>,
     /// Replace the whole rule of the same name; without --where it then covers all devices
     #[arg(long)]
     replace: bool,
@@ -152,7 +156,14 @@ impl CreateArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let RuleArgs { name, dry_run, .. } = &self.rule;
-        let mut request = self.rule.request()?;
+        let options = self.rule.request()?;
+        let mut file = match &self.file {
+            Some(file) => input::object("--file", file)?,
+            None => Map::new(),
+        };
+        // The file may be a copy of another rule.
+        file.remove("name");
+        let mut defaults = AlarmRuleRequest::default();
         // Replacing needs no right to read, so a failed read does not stop it.
         let before = if self.replace {
             Some(client.alarm_rule(name).await)
@@ -160,14 +171,18 @@ impl CreateArgs {
             None
         };
         if let Some(Ok((before, _))) = &before {
-            remove_omitted(&mut request, before);
+            remove_omitted(&mut defaults, before);
         }
         // The hub keeps an omitted severity.
         if let Some(Ok((before, _))) = &before
             && before.severity != AlarmSeverity::Warning
         {
-            let default = AlarmSeverity::Warning.name();
-            request.severity.get_or_insert_with(|| default.to_owned());
+            defaults.severity = Some(AlarmSeverity::Warning.name().to_owned());
+        }
+        let mut request = Map::new();
+        for layer in [json!(defaults), Value::Object(file), json!(options)] {
+            let fields = layer.as_object().cloned().unwrap_or_default();
+            request.extend(fields.into_iter().filter(|(_, value)| !value.is_null()));
         }
         let rule = client
             .put_alarm_rule(name, &request, self.replace, *dry_run)
@@ -291,7 +306,10 @@ impl RuleArgs {
                 report(format!("{option} {old}"));
             }
         }
-        if self.severity.is_none() && before.severity != after.severity {
+        if self.severity.is_none()
+            && before.severity != after.severity
+            && after.severity == AlarmSeverity::Warning
+        {
             report(format!("--severity {}", before.severity.name()));
         }
     }

@@ -177,6 +177,7 @@ impl AuthorityArgs {
             .send_json_if(
                 Method::PUT,
                 &path(&self.name),
+                &[],
                 change,
                 Some(stored.etag.as_str()),
             )

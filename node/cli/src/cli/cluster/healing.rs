@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use humantime_serde::re::humantime::format_duration;
 use reqwest::Method;
 use roost::output::{outln, pretty_json};
 use roost_admin::{Healing, HealingChange};
@@ -76,6 +75,6 @@ pub(super) fn healing_line(healing: Healing) -> String {
     if !healing.enabled {
         return "self-healing: off".to_owned();
     }
-    let after = format_duration(Duration::from_secs(healing.after_seconds));
+    let after = roost_model::duration::to_text(Duration::from_secs(healing.after_seconds));
     format!("self-healing: on, after {after}")
 }

@@ -1,6 +1,7 @@
 //! The fleet of `roost dev --demo`. Each start creates missing resources, and preserves the user's changes.
 
 mod alarms;
+mod meters;
 
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use roost_admin::Route;
 use roost_model::DeviceId;
 use serde_json::{Value, json};
 
+use self::meters::METERS;
 use super::owner;
 use crate::cli::input;
 use crate::dev::{DevError, Manifest};
@@ -41,7 +43,8 @@ pub(super) async fn start(manifest: &Manifest) -> Result<Fleet, DevError> {
         .map_err(|error| DevError::Demo(reasons(&error)))?;
     note!(
         "Demo: cold-room-01 to cold-room-{ROOMS} and {GATEWAY} are sending. See the route {ROUTE} and the rollout {ROLLOUT}.\n\
-         `roost fleet` shows their values. Within a minute, `roost alarm list` shows that room {WARM_ROOM} is too warm.\n\n"
+         `roost fleet` shows their values. Within a minute, `roost alarm list` shows that room {WARM_ROOM} is too warm.\n\
+         `roost report energy --aggregate increase --by site --step 1month` adds up meter-1 to meter-{METERS}.\n\n"
     );
     Ok(fleet)
 }
@@ -67,6 +70,10 @@ async fn populate(manifest: &Manifest) -> anyhow::Result<Fleet> {
             let patch = json!({"tags": tags});
             client.send_json(Method::PATCH, &path, &patch).await?;
         }
+    }
+    match meters::create_all(&client).await {
+        Ok(()) => fleet.spawn(meters::keep_sending(ServiceClient::new(&target)?)),
+        Err(error) => input::warn(&format!("the demo lacks its meters: {error:#}")),
     }
     create_rollout(&client)
         .await
@@ -98,6 +105,17 @@ fn devices() -> Vec<(String, ColdRoom, Value)> {
         devices.push((format!("cold-room-{number:02}"), room, tags));
     }
     devices
+}
+
+/// Creates a resource unless it exists. Returns whether it did.
+async fn create(client: &ServiceClient, path: &[&str], body: &Value) -> anyhow::Result<bool> {
+    match client.get(path, &[]).await {
+        Ok(_) => return Ok(false),
+        Err(error) if error.is_not_found() => {}
+        Err(error) => return Err(error.into()),
+    }
+    client.send_json(Method::PUT, path, body).await?;
+    Ok(true)
 }
 
 async fn create_route(client: &ServiceClient) -> anyhow::Result<()> {

@@ -35,7 +35,7 @@ pub(super) struct SettingArgs {
     /// The PostgreSQL table, which must exist
     #[arg(long, help_heading = "Where")]
     table: Option<String>,
-    /// The InfluxDB measurement [default: telemetry]
+    /// The InfluxDB measurement for whole messages [default: telemetry]
     #[arg(long, help_heading = "Where")]
     measurement: Option<String>,
     /// The URL of an object store other than Amazon's or Google's, such as https://minio:9000
@@ -76,6 +76,14 @@ pub(super) struct SettingArgs {
     #[arg(long, value_name = "FILE", help_heading = "Signing in")]
     client_key: Option<PathBuf>,
 
+    /// Send the readings of these measurements instead of bodies; separated by commas
+    #[arg(
+        long,
+        value_name = "NAMES",
+        value_delimiter = ',',
+        help_heading = "Sending"
+    )]
+    readings: Option<Vec<String>>,
     /// The file format: Avro (the default), AvroDeflate or JSON. For MQTT, JSON sends records with properties
     #[arg(long, help_heading = "Sending")]
     encoding: Option<String>,
@@ -138,6 +146,14 @@ impl SettingArgs {
             ("caCertificate", json!(file(&self.ca_certificate)?)),
             ("clientCertificate", json!(file(&self.client_certificate)?)),
             ("clientKey", json!(file(&self.client_key)?)),
+            (
+                "readings",
+                json!(
+                    self.readings
+                        .as_ref()
+                        .map(|all| Vec::from_iter(all.iter().filter(|it| !it.is_empty())))
+                ),
+            ),
             ("encoding", json!(self.encoding)),
             ("fileNameFormat", json!(self.file_name_format)),
             ("batchFrequencyInSeconds", json!(self.batch_frequency)),

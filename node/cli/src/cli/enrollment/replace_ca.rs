@@ -80,7 +80,13 @@ impl ReplaceCaArgs {
             .or(enrollment.registration_id.as_deref())
             .unwrap_or_default();
         let path = [enrollments_path(group.is_some()), id];
-        let sent = client.send_json_if(Method::PUT, &path, &document, enrollment.etag.as_deref());
+        let sent = client.send_json_if(
+            Method::PUT,
+            &path,
+            &[],
+            &document,
+            enrollment.etag.as_deref(),
+        );
         sent.await
             .map(drop)
             .with_context(|| format!("cannot update {id}"))

@@ -20,8 +20,12 @@ use crate::service::{ServiceClient, TargetArgs};
 #[derive(Debug, Args)]
 pub(super) struct SetArgs {
     /// A setting as `roost hub show` names it, and its new value; `default` resets it
-    #[arg(value_name = "SETTING=VALUE", required = true, value_parser = assignment)]
+    #[arg(value_name = "SETTING=VALUE", required_unless_present = "file", value_parser = assignment)]
     assignments: Vec<(String, String)>,
+
+    /// Settings as `show --json` prints them, of which `name` and `aliases` are ignored; - is standard input
+    #[arg(long, value_name = "FILE")]
+    file: Option<String>,
 
     /// Store `access` settings even if they exclude your own address or policy
     #[arg(long)]
@@ -41,7 +45,12 @@ impl SetArgs {
         let target = self.target.resolve()?;
         let client = ServiceClient::new(&target)?;
         let before = settings::each(&read_settings(&client).await?);
-        let changes = changes(&before, self.assignments)?;
+        let mut assignments = match &self.file {
+            Some(file) => differences(&before, input::object("--file", file)?),
+            None => Vec::new(),
+        };
+        assignments.extend(self.assignments);
+        let changes = changes(&before, assignments)?;
         let losses = shortening::describe(&before, &with_defaults(&changes, client.host()));
         for loss in &losses {
             input::warn(loss);
@@ -139,6 +148,27 @@ pub(super) fn assignment(text: &str) -> Result<(String, String), String> {
     }
 }
 
+/// Returns the assignments that give the hub the settings of `file`. The hub keeps its names, because the file may be
+/// that of another hub.
+fn differences(current: &Settings, file: Map<String, Value>) -> Vec<(String, String)> {
+    let mut assignments = Vec::new();
+    for (name, value) in settings::each(&Value::Object(file)) {
+        if current.get(&name) == Some(&value) {
+            continue;
+        }
+        if name == "name" || name == "aliases" {
+            input::warn(&format!(
+                "{name} of --file is ignored; {name}=VALUE changes it"
+            ));
+        } else if value.is_null() {
+            assignments.push((name, "default".to_owned()));
+        } else {
+            assignments.push((name, format_value(&value)));
+        }
+    }
+    assignments
+}
+
 /// Builds the JSON patch for `assignments`. Each value gets the type of the setting's current value.
 fn changes(
     current: &Settings,
@@ -219,6 +249,24 @@ mod tests {
             "throttle": { "mode": "count" },
         });
         assert_eq!(patch_for(&words).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_file_changes_the_settings_that_differ_but_not_the_names() {
+        let current = settings::defaults(HubName::parse("hub.local").unwrap());
+        let file = json!({
+            "name": "other.local",
+            "aliases": ["10.0.0.1"],
+            "events": ["twinChangeEvents"],
+            "limits": {"max_twin_depth": 12, "max_policies": null},
+            "retention": {"age": "1day"},
+        });
+        let assignments = differences(&current, file.as_object().cloned().unwrap());
+        let expected = json!({"events": file["events"], "limits": file["limits"]});
+        assert_eq!(
+            Value::Object(changes(&current, assignments).unwrap()),
+            expected
+        );
     }
 
     #[test]

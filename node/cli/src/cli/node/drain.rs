@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::Args;
-use humantime_serde::re::humantime::format_duration;
 use reqwest::Method;
 use roost::output::{Paint, outln};
 use roost_admin::NodeDrain;
@@ -91,7 +90,7 @@ impl NodeChoice {
                 return Ok(());
             };
             if started.elapsed() >= self.wait {
-                let waited = format_duration(self.wait);
+                let waited = roost_model::duration::to_text(self.wait);
                 bail!(
                     "after {waited}, node {id} {remaining}; it keeps trying: see `roost cluster status`"
                 );

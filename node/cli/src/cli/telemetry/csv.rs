@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 
 use anyhow::ensure;
+use clap::Args;
 use roost::output::{lines, out};
 use roost_admin::telemetry::SeriesPoint;
 use roost_model::SystemProperty;
@@ -35,6 +36,15 @@ const FIELD_OVERHEAD_BYTES: usize = 100;
 pub(in crate::cli) struct CsvWriter {
     is_for_spreadsheet: bool,
     is_terminal: bool,
+    has_decimal_comma: bool,
+}
+
+/// The option for spreadsheets in languages that write 1,5.
+#[derive(Debug, Clone, Copy, Args)]
+pub(in crate::cli) struct DecimalComma {
+    /// Print CSV with decimal commas, and with semicolons between the cells
+    #[arg(long, conflicts_with = "json")]
+    pub(in crate::cli) decimal_comma: bool,
 }
 
 /// Prints a row for each message.
@@ -51,8 +61,9 @@ pub(super) struct MessageTable {
 }
 
 impl CsvWriter {
-    pub(in crate::cli) fn new(is_for_spreadsheet: bool) -> Self {
+    pub(in crate::cli) fn new(is_for_spreadsheet: bool, comma: DecimalComma) -> Self {
         Self {
+            has_decimal_comma: comma.decimal_comma,
             is_for_spreadsheet,
             is_terminal: std::io::stdout().is_terminal(),
         }
@@ -79,11 +90,18 @@ impl CsvWriter {
 
     fn cells(self, values: &[Value]) -> String {
         let cell = |value: &Value| match value {
+            Value::Number(number) if self.has_decimal_comma && number.is_f64() => {
+                number.to_string().replace('.', ",")
+            }
             _ if self.is_for_spreadsheet => spreadsheet_cell(value),
             Value::String(text) => csv_cell(text),
             _ => csv_cell(&value.to_string()),
         };
-        Vec::from_iter(values.iter().map(cell)).join(",")
+        Vec::from_iter(values.iter().map(cell)).join(self.separator())
+    }
+
+    fn separator(self) -> &'static str {
+        if self.has_decimal_comma { ";" } else { "," }
     }
 
     /// Escapes control characters only for a terminal, so that redirected output keeps the device's text unchanged.
@@ -155,7 +173,7 @@ impl MessageTable {
         self.writer.header(header);
         for (mut line, fields) in self.pending {
             for (name, _) in &counted {
-                line.push(',');
+                line.push_str(self.writer.separator());
                 line.push_str(fields.get(name).map_or("", String::as_str));
             }
             self.writer.print_line(&line);

@@ -112,7 +112,13 @@ impl EditArgs {
         }
         let path = self.identity.twin_path(&[]);
         let response = client
-            .send_json_if(Method::PATCH, &path, &changes, current["etag"].as_str())
+            .send_json_if(
+                Method::PATCH,
+                &path,
+                &[],
+                &changes,
+                current["etag"].as_str(),
+            )
             .await?;
         Ok(Some(response.json().await?))
     }

@@ -76,7 +76,9 @@ impl UpdateArgs {
         } else {
             None
         };
-        let response = client.send_json_if(method, &path, &body, condition).await?;
+        let response = client
+            .send_json_if(method, &path, &[], &body, condition)
+            .await?;
         let twin: Value = response.json().await?;
         match before {
             Some(Ok(before)) => report_removed(&before, &twin),

@@ -1,4 +1,4 @@
-//! The measurements of a hub. They are stored with its rules, so that one write changes a definition and renews the rules
+//! The measurements and decoders of a hub. They are stored with its rules, so that one write changes a definition and renews the rules
 //! that read it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,10 +7,11 @@ use super::{
     AlarmRule, AlarmRuleSpec, AlarmRules, AlarmTrigger, RuleOptions, ValueTrigger, check_name,
     invalid,
 };
+use crate::body::{Decoder, Decoders};
 use crate::codec;
+use crate::condition::{AlarmCondition, Input};
 use crate::document::InvalidDocument;
 use crate::nearest::{Reach, nearest};
-use crate::routing::{AlarmCondition, Input};
 use crate::telemetry::Measurement;
 use crate::time::Timestamp;
 
@@ -55,18 +56,47 @@ impl AlarmRules {
             .insert(name.to_owned(), measurement.clone());
         self.check_measurements()?;
         if replaced.is_some_and(|earlier| !measurement.extends(&earlier)) {
-            for rule in self.rules_on(name) {
-                self.last_created_at = self.unused_time(now);
-                if let Some(value) = self
-                    .by_name
-                    .get_mut(&rule)
-                    .and_then(|rule| rule.value.as_mut())
-                {
-                    (value.revision, value.starts_at) = (self.last_created_at, now);
-                }
-            }
+            self.renew(self.rules_on(name), now);
         }
         Ok(())
+    }
+
+    /// Adds, replaces or removes a decoder. If it changes one, the rules on measurements get new revisions.
+    ///
+    /// # Errors
+    /// Fails if the decoder is invalid or exceeds a limit. The rules must then be discarded.
+    pub fn set_decoder(
+        &mut self,
+        name: &str,
+        decoder: Option<&Decoder>,
+        now: Timestamp,
+    ) -> Result<(), InvalidDocument> {
+        let replaced = self.decoders.remove(name);
+        self.decoders
+            .extend(decoder.map(|it| (name.to_owned(), it.clone())));
+        if replaced.is_some_and(|earlier| Some(&earlier) != decoder) {
+            let rules = self.measurements.keys().flat_map(|it| self.rules_on(it));
+            self.renew(rules.collect(), now);
+        }
+        self.compile_decoders().map(drop)
+    }
+
+    /// # Errors
+    /// Fails if a decoder is invalid, or they exceed a limit.
+    pub fn compile_decoders(&self) -> Result<Decoders, InvalidDocument> {
+        self.decoders
+            .keys()
+            .try_for_each(|name| check_name("a decoder", name))?;
+        Decoders::compile(&self.decoders).or_else(invalid)
+    }
+
+    fn renew(&mut self, rules: Vec<String>, now: Timestamp) {
+        for name in rules {
+            self.last_created_at = self.unused_time(now);
+            if let Some(value) = self.by_name.get_mut(&name).and_then(|it| it.value.as_mut()) {
+                (value.revision, value.starts_at) = (self.last_created_at, now);
+            }
+        }
     }
 
     /// Checks the name of a measurement.

@@ -6,9 +6,9 @@ use bincode::{Decode, Encode};
 
 use super::invalid;
 use super::trigger::ValueTrigger;
+use crate::condition::{AlarmOperand, Input};
 use crate::document::InvalidDocument;
 use crate::duration;
-use crate::routing::{AlarmOperand, Input};
 
 const MAX_DURATION: Duration = Duration::from_secs(30 * 24 * 3600);
 const MAX_FIELD_BYTES: usize = 512;

@@ -6,9 +6,10 @@ use bincode::{Decode, Encode};
 use serde::Serialize;
 
 use super::invalid;
+use crate::condition::AlarmCondition;
 use crate::document::InvalidDocument;
 use crate::duration;
-use crate::routing::{AlarmCondition, describe_mistake};
+use crate::routing::describe_mistake;
 use crate::time::Timestamp;
 
 const MAX_HOLD_FOR: Duration = Duration::from_secs(7 * 24 * 3600);

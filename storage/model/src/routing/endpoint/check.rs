@@ -13,6 +13,8 @@ impl Endpoint {
             *text = Secret::new(tidy(text.expose()));
         }
         self.url = self.url.as_deref().map(|url| tidy(url).to_owned());
+        self.readings.0.sort();
+        self.readings.0.dedup();
         let Ok(mut urls) = self.urls() else { return };
         let decoded = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
         for url in &urls {
@@ -55,6 +57,9 @@ impl Endpoint {
         }
         if self.client_certificate.is_some() != self.client_key.is_some() {
             return Err(InvalidEndpoint::IncompleteClientIdentity);
+        }
+        if self.measurement.is_some() && !self.readings.is_empty() {
+            return Err(InvalidEndpoint::MeasurementWithReadings);
         }
         if self.url.is_some() {
             self.check_urls(shape.schemes)?;

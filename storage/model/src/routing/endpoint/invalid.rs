@@ -21,6 +21,8 @@ pub(in crate::routing) enum InvalidEndpoint {
     PasswordWithoutUsername,
     #[error("clientCertificate and clientKey must be given together")]
     IncompleteClientIdentity,
+    #[error("with readings, each point is named after its measurement: omit measurement")]
+    MeasurementWithReadings,
     #[error(
         "url has an @ after its host; in a password write / as %2F, ? as %3F and # as %23, or give it as password, \
          and in a path write @ as %40"

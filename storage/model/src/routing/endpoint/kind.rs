@@ -29,6 +29,7 @@ pub(super) struct Shape {
     pub(super) required: Names,
     optional: Names,
     writes_files: bool,
+    takes_readings: bool,
 }
 
 const COMMON_FIELDS: Names = &[
@@ -127,6 +128,7 @@ impl EndpointType {
             required,
             optional,
             writes_files: self.writes_files(),
+            takes_readings: self != Self::Alertmanager,
         }
     }
 }
@@ -135,6 +137,18 @@ impl Shape {
     /// Returns the fields that the kind accepts, besides `name`.
     pub(super) fn fields(&self) -> Vec<&'static str> {
         let file_fields = if self.writes_files { FILE_FIELDS } else { &[] };
-        [self.required, self.optional, file_fields, COMMON_FIELDS].concat()
+        let readings: Names = if self.takes_readings {
+            &["readings"]
+        } else {
+            &[]
+        };
+        [
+            self.required,
+            self.optional,
+            file_fields,
+            readings,
+            COMMON_FIELDS,
+        ]
+        .concat()
     }
 }

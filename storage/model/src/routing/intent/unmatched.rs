@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value as Json;
 
 use super::SYSTEM_NAMES;
+use crate::condition::{Condition, Subject, Truth};
 use crate::nearest::{Reach, nearest};
-use crate::routing::body::UnreadableBody;
-use crate::routing::condition::{Condition, Subject, Truth};
 use crate::routing::message::Message;
 use crate::routing::route::Route;
 use crate::routing::sample::Sample;
+use crate::routing::unreadable::UnreadableBody;
 
 /// The names of a condition that are looked for.
 const MAX_NAMES: usize = 16;
@@ -29,7 +29,12 @@ impl Route {
     pub fn warning(&self, recent: &[Message]) -> Option<String> {
         let source = self.input().events();
         let messages = Vec::from_iter(recent.iter().filter(|message| message.kind() == source));
-        let bodies = messages.iter().filter_map(|message| message.text());
+        let bodies = messages
+            .iter()
+            .filter_map(|message| match message.decoded_text() {
+                Some(decoded) => decoded.ok().map(Into::into),
+                None => message.text(),
+            });
         let bodies = bodies.map(|text| declared_as_json(&text)).collect();
         let cause = Recent { messages, bodies }.explain(self.filter().condition?)?;
         Some(format!("route {} may never match: {cause}", self.name))

@@ -6,38 +6,28 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::pattern::{Context, match_topic, select, wildcard_levels};
+use super::clock::{Clock, MAX_SENSOR_LEAD, MAX_SKEW, OwnTime};
+use super::pattern::{Place, Step, match_topic, select, wildcard_levels};
 use super::{Measurement, Source, round, senml};
+use crate::body::{Payload, number_in};
+use crate::condition::{Subject, routing_name};
+use crate::event::Record;
 use crate::event::raw::Property;
-use crate::event::{Record, SystemProperty};
-use crate::plain::{TOPIC_PROPERTY, is_notice_delivery};
-use crate::telemetry::{Fields, number_in};
+use crate::id::with_device;
+use crate::telemetry::Fields;
 use crate::time::Timestamp;
-
-/// A sensor whose time is before 2001 has not set its clock.
-const MIN_SENSOR_TIME: Timestamp = Timestamp::from_secs(978_307_200);
-
-/// A longer time is not examined, because every reading of a message may refer to it.
-const MAX_TIME_BYTES: usize = 128;
-/// A smaller lead of a sensor's clock is not reported.
-const MAX_SKEW: Duration = Duration::from_secs(60);
-/// How far a working clock may be ahead. Local time without a zone is up to 14 hours ahead.
-pub const MAX_SENSOR_LEAD: Duration = Duration::from_secs(15 * 3600);
-/// A negative time of up to this many seconds is relative to now (RFC 8428, 4.5.3).
-const MAX_RELATIVE_SECONDS: f64 = (1 << 28) as f64;
 
 /// One value of a measurement.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SensorReading {
     /// Empty for the device's only sensor.
     pub sensor: String,
-    /// The reading's own time, or else that of its message's arrival. It is never later than that.
+    /// The reading's own time, or else that of its message's arrival. It is at most [`MAX_SKEW`] later than that.
     pub time: Timestamp,
     /// Like `time`, but by the sensor's clock even if that is ahead. Only this is comparable between its messages.
     pub own_time: Timestamp,
+    pub clock: Clock,
     pub value: Result<f64, InvalidReading>,
-    /// Whether the message has a time for it that is unusable, or over a minute ahead.
-    pub has_bad_time: bool,
     /// The position of the source that has read it.
     pub source: usize,
 }
@@ -51,187 +41,353 @@ pub enum InvalidReading {
     OutOfRange(f64),
     /// The sensor's name is missing or too long.
     NoSensor,
+    /// The source's `value` is undefined or infinite.
+    Undefined,
+    /// An earlier source gives the sensor another value for the same time.
+    Conflict(f64),
 }
 
 /// A message, as sources match it.
 #[derive(Debug)]
-pub(super) struct Envelope<'m> {
-    pub(super) device: &'m str,
-    /// The topic of a plain MQTT message.
-    pub(super) topic: Option<&'m str>,
-    /// The module and the component of any other.
-    origin: [Option<&'m str>; 2],
+pub(crate) struct Envelope<'m> {
+    record: &'m Record,
+    pub(super) payload: Payload<'m>,
     pub(super) body: Cow<'m, Value>,
     pub(super) arrived_at: Timestamp,
 }
 
-/// The addresses of the values in a body that a source has selected.
-pub(super) type Selected = BTreeSet<*const Value>;
+/// What a formula reads.
+struct Operands<'o>(&'o Envelope<'o>, &'o Place<'o, 'o>);
+
+/// Is called for each value that a source takes, with its reading unless `except` skips that.
+pub(super) type Inspect<'i> = dyn FnMut(&Place<'_, '_>, Option<&SensorReading>) + 'i;
 
 impl<'m> Envelope<'m> {
-    /// Returns `None` for a gateway's notice, and for a corrupt record.
-    pub(super) fn new(record: &'m Record, body: &'m Value, arrived_at: Timestamp) -> Option<Self> {
-        let (device, module) = record.sender_ids().ok()?;
-        let (mut delivery, mut component, mut topic) = (None, None, None);
-        let visit = |property| match property {
-            Property::System(SystemProperty::MqttDelivery, value) => {
-                delivery = delivery.or(Some(value))
-            }
-            Property::System(SystemProperty::Subject, value) => {
-                component = component.or(Some(value))
-            }
-            Property::Application(TOPIC_PROPERTY, value) => topic = topic.or(value),
-            _ => {}
-        };
-        record.visit_properties(visit).ok()?;
-        let (topic, origin) = match delivery {
-            Some(delivery) if is_notice_delivery(delivery) => return None,
-            // A plain MQTT client is a temporary module, whose name means nothing.
-            Some(_) => (topic, [None; 2]),
-            None => (None, [module, component]),
-        };
-        Some(Self {
-            device,
-            topic,
-            origin,
+    /// `body` needs only the [members](Measurement::members) that the sources read.
+    pub(crate) fn new(
+        record: &'m Record,
+        payload: Payload<'m>,
+        body: &'m Value,
+        arrived_at: Timestamp,
+    ) -> Self {
+        Self {
+            record,
+            payload,
             body: senml::resolve(body),
             arrived_at,
-        })
+        }
+    }
+
+    pub(crate) fn of(record: &'m Record, fields: &'m Fields<'m>, arrived_at: Timestamp) -> Self {
+        Self::new(record, fields.payload, fields.body(), arrived_at)
     }
 }
 
 impl Measurement {
-    /// Returns the readings in a message whose [body](Fields::body) has been parsed, oldest first.
+    /// Returns the readings in the fields of a record, oldest first.
     ///
-    /// A value belongs to the first source that selects it and names its sensor, and a sensor to the first source that has a value of it.
+    /// A value belongs to the first source that selects it, whose `when` is true, and that can name its sensor.
     pub fn extract(
         &self,
         record: &Record,
-        body: &Value,
+        fields: &Fields<'_>,
         arrived_at: Timestamp,
     ) -> Vec<SensorReading> {
-        let message = Envelope::new(record, body, arrived_at);
-        message.map_or_else(Vec::new, |message| {
-            self.read(&message, &mut Selected::new())
-        })
+        self.read(&Envelope::of(record, fields, arrived_at))
     }
 
-    pub(super) fn read(
+    /// Returns whether a source matches the topic of a message, and so needs its body.
+    pub(crate) fn may_read(&self, payload: &Payload<'_>) -> bool {
+        self.sources
+            .iter()
+            .any(|source| source.match_topic(payload).is_some())
+    }
+
+    pub(crate) fn read(&self, message: &Envelope<'_>) -> Vec<SensorReading> {
+        self.inspect(message, &mut |_, _| {})
+    }
+
+    pub(super) fn inspect(
         &self,
         message: &Envelope<'_>,
-        selected: &mut Selected,
+        inspect: &mut Inspect<'_>,
     ) -> Vec<SensorReading> {
-        let mut readings = Vec::<SensorReading>::new();
-        // The values whose sensor a source cannot name. A later source may still read them.
-        let mut unnamed = BTreeMap::new();
-        // The sensors of the sources before the current one, and the number of their readings.
-        let (mut read_sensors, mut earlier) = (BTreeSet::new(), 0);
+        let mut readings = Vec::new();
+        // The addresses of the values that are taken, and of those whose sensor a source cannot name.
+        let (mut taken, mut unnamed) = (BTreeSet::new(), BTreeMap::new());
+        let mut folds = Vec::new();
         for (index, source) in self.sources.iter().enumerate() {
-            let captures = match message.topic {
-                _ if source.topic.is_empty() => Some(Vec::new()),
-                topic => topic.and_then(|topic| match_topic(&source.topic, topic, message.device)),
-            };
-            let Some(captures) = captures else {
+            let Some(captures) = source.match_topic(&message.payload) else {
                 continue;
             };
-            read_sensors.extend(readings[earlier..].iter().map(|it| it.sensor.clone()));
-            earlier = readings.len();
-            let mut context = Context {
-                captures,
-                items: Vec::new(),
-            };
-            let path = Fields::name_for(&source.path, message.device);
-            select(&message.body, &path, &mut context, &mut |context, value| {
-                let Some(sensor) = source.sensor_name(message, context) else {
-                    unnamed.entry(std::ptr::from_ref(value)).or_insert(index);
-                    return;
-                };
-                if !selected.insert(value)
-                    || source.except.contains(&sensor)
-                    || read_sensors.contains(&sensor)
+            let [path, sensor, time] = [&source.path, &source.sensor, &source.time]
+                .map(|path| with_device(path, message.payload.device));
+            let is_last = index + 1 == self.sources.len();
+            select(&Place::of_body(&message.body), &path, &mut |place| {
+                let (address, operands) =
+                    (std::ptr::from_ref(place.value), Operands(message, place));
+                let when = source.when.get();
+                if taken.contains(&address)
+                    || when.is_some_and(|it| it.evaluate(&operands) != Some(true.into()))
                 {
                     return;
                 }
-                let value = self.value(source, value);
-                let text = look_up(&source.time, message, context);
-                let own = text
-                    .as_deref()
-                    .map(|text| own_time(text, message.arrived_at));
-                let has_bad_time = own.is_some_and(|time| {
-                    time.is_none_or(|it| it.since(message.arrived_at) > MAX_SKEW)
-                });
-                let time = own.flatten().unwrap_or(message.arrived_at);
-                readings.push(SensorReading {
+                let Some(sensor) = source.sensor_name(&message.payload, &captures, place, &sensor)
+                else {
+                    unnamed.entry(address).or_insert(index);
+                    return;
+                };
+                unnamed.remove(&address);
+                taken.extend((!is_last).then_some(address));
+                if source.except.contains(&sensor) {
+                    return inspect(place, None);
+                }
+                let own = match place.look_up(&time) {
+                    Some(value) => OwnTime::read(value, source.time_zone.get(), message.arrived_at),
+                    None if time.is_empty() => OwnTime::new(Clock::Arrival, message.arrived_at),
+                    None => OwnTime::new(Clock::Missing, message.arrived_at),
+                };
+                folds.extend(own.fold.map(|instants| (readings.len(), instants)));
+                readings.push(SensorReading::new(
                     sensor,
-                    time,
-                    own_time: time,
-                    value,
-                    has_bad_time,
-                    source: index,
-                });
+                    own,
+                    self.value(source, &operands),
+                    index,
+                ));
+                inspect(place, readings.last());
             });
         }
-        for (_, source) in unnamed
-            .into_iter()
-            .filter(|(value, _)| selected.insert(*value))
-        {
-            let (sensor, value) = (String::new(), Err(InvalidReading::NoSensor));
-            readings.push(SensorReading {
-                sensor,
-                time: message.arrived_at,
-                own_time: message.arrived_at,
-                value,
-                has_bad_time: false,
+        let arrival = OwnTime::new(Clock::Arrival, message.arrived_at);
+        for source in unnamed.into_values() {
+            readings.push(SensorReading::new(
+                String::new(),
+                arrival,
+                Err(InvalidReading::NoSensor),
                 source,
-            });
+            ));
         }
+        separate_folds(&mut readings, &folds);
+        mark_conflicts(&mut readings);
         subtract_leads(&mut readings, message.arrived_at);
-        readings.sort_by_key(|reading| reading.time);
+        if !readings.is_sorted_by_key(|reading| reading.time) {
+            readings.sort_by_key(|reading| reading.time);
+        }
         readings
     }
 
-    fn value(&self, source: &Source, value: &Value) -> Result<f64, InvalidReading> {
+    fn value(&self, source: &Source, operands: &Operands<'_>) -> Result<f64, InvalidReading> {
+        let computed = source
+            .value
+            .get()
+            .map(|it| it.evaluate(operands).ok_or(InvalidReading::Undefined));
+        let computed = computed.transpose()?;
+        let value = computed.as_ref().unwrap_or(operands.1.value);
         let mut number = number_or_switch(value).ok_or_else(|| match value {
             Value::Null => InvalidReading::Null,
             _ => InvalidReading::NotANumber(format!("{:.64}", value.to_string())),
         })?;
-        if source.scale.is_some() || source.offset.is_some() {
+        if computed.is_some() || source.scale.is_some() || source.offset.is_some() {
             number = round(number * source.scale.unwrap_or(1.0) + source.offset.unwrap_or(0.0));
         }
         self.is_in_range(number)
             .then_some(number)
             .ok_or(InvalidReading::OutOfRange(number))
     }
+
+    /// Says why a reading is invalid, in words that follow the measurement's name.
+    pub fn describe(&self, cause: &InvalidReading) -> String {
+        match cause {
+            InvalidReading::Null => "is null".to_owned(),
+            InvalidReading::NotANumber(json) => format!("is {json}, which is not a number"),
+            InvalidReading::OutOfRange(value) => format!(
+                "is {:.64}, but {}",
+                value.to_string(),
+                self.describe_range()
+            ),
+            InvalidReading::NoSensor => format!(
+                "has a sensor whose name is missing, or longer than {} bytes",
+                Self::MAX_SENSOR_BYTES
+            ),
+            InvalidReading::Undefined => {
+                "has a value whose expression is undefined or infinite".to_owned()
+            }
+            InvalidReading::Conflict(value) => format!(
+                "is also {:.64} by a later source, for the same sensor and time: give that source a name",
+                value.to_string()
+            ),
+        }
+    }
+}
+
+impl SensorReading {
+    fn new(
+        sensor: String,
+        own: OwnTime,
+        value: Result<f64, InvalidReading>,
+        source: usize,
+    ) -> Self {
+        Self {
+            sensor,
+            time: own.time,
+            own_time: own.time,
+            clock: own.clock,
+            value,
+            source,
+        }
+    }
+
+    /// Returns what is wrong with the reading's time, in words that follow "the time".
+    pub(crate) fn time_fault(&self) -> Option<&'static str> {
+        match self.clock {
+            Clock::Unusable => Some("is unusable"),
+            Clock::WithoutZone => Some("has no zone: give its source a timeZone"),
+            _ => (self.time != self.own_time).then_some("is in the future"),
+        }
+    }
 }
 
 impl Source {
-    /// Joins module, component, captures and the value of `sensor`. Returns `None` if that is missing, or the name too long.
+    /// Returns the parts of the topic that `{sensor}` has matched. A gateway's notice matches no source.
+    fn match_topic<'t>(&self, payload: &Payload<'t>) -> Option<Vec<&'t str>> {
+        match payload.topic {
+            _ if payload.is_notice() => None,
+            _ if self.topic.is_empty() => Some(Vec::new()),
+            topic => match_topic(&self.topic, topic?, payload.device),
+        }
+    }
+
+    /// Joins module, component, captures, the value at `path` and `name`. Returns `None` if that value is missing, or the
+    /// result too long.
     ///
-    /// Without `sensor`, the name also has the [`wildcard_levels`], so that one topic does not clear the alarm of another.
-    fn sensor_name(&self, message: &Envelope<'_>, context: &Context<'_>) -> Option<String> {
-        let named = look_up(&self.sensor, message, context);
-        if named.is_none() && !self.sensor.is_empty() {
+    /// Without `path`, the name also has the [`wildcard_levels`], so that one topic does not clear the alarm of another.
+    fn sensor_name(
+        &self,
+        payload: &Payload<'_>,
+        captures: &[&str],
+        place: &Place<'_, '_>,
+        path: &str,
+    ) -> Option<String> {
+        let named = place.look_up(path).and_then(text_of);
+        if named.is_none() && !path.is_empty() {
             return None;
         }
-        let topic = message.topic.filter(|_| self.sensor.is_empty());
-        let parts = message
-            .origin
+        let topic = payload.topic.filter(|_| path.is_empty());
+        let levels = topic
+            .into_iter()
+            .flat_map(|topic| wildcard_levels(&self.topic, topic));
+        let outer = [payload.module, payload.component]
             .into_iter()
             .flatten()
-            .chain(
-                topic
-                    .into_iter()
-                    .flat_map(|topic| wildcard_levels(&self.topic, topic)),
-            )
-            .chain(context.captures.iter().copied());
-        let parts = Vec::from_iter(
-            parts
-                .chain(named.as_deref())
-                .filter(|part| !part.is_empty() && *part != message.device),
-        );
-        let length: usize = parts.iter().map(|part| part.len() + 1).sum();
-        (length <= Measurement::MAX_SENSOR_BYTES + 1).then(|| parts.join("/"))
+            .chain(levels);
+        let inner = Vec::from_iter(place.outwards().filter_map(|it| match it.step {
+            Step::Capture(part) => Some(Cow::Borrowed(part)),
+            Step::Position(index) => Some(Cow::Owned(index.to_string())),
+            _ => None,
+        }));
+        let mut name = String::new();
+        let mut push = |part: &str| {
+            if !part.is_empty() && part != payload.device {
+                // A longer part would be copied for each value.
+                let part = &part[..part.ceil_char_boundary(Measurement::MAX_SENSOR_BYTES + 1)];
+                name.extend([if name.is_empty() { "" } else { "/" }, part]);
+            }
+        };
+        outer.chain(captures.iter().copied()).for_each(&mut push);
+        inner.iter().rev().chain(&named).for_each(|part| push(part));
+        push(&self.name);
+        (name.len() <= Measurement::MAX_SENSOR_BYTES).then_some(name)
     }
+}
+
+impl Operands<'_> {
+    fn property<'a>(&'a self, select: impl Fn(Property<'a>) -> Option<&'a str>) -> Option<&'a str> {
+        let mut found = None;
+        self.0
+            .record
+            .visit_properties(|it| found = found.or_else(|| select(it)))
+            .ok()?;
+        found
+    }
+}
+
+impl Subject for Operands<'_> {
+    fn application_property(&self, name: &str) -> Option<&str> {
+        self.property(|property| match property {
+            Property::Application(key, value) if key.eq_ignore_ascii_case(name) => {
+                Some(value.unwrap_or_default())
+            }
+            _ => None,
+        })
+    }
+
+    fn system_property(&self, name: &str) -> Option<Cow<'_, str>> {
+        let found = match name.to_ascii_lowercase().as_str() {
+            "connectiondeviceid" => Some(self.0.payload.device),
+            "connectionmoduleid" => self.0.payload.module,
+            "enqueuedtime" => return Some(self.0.arrived_at.to_iso().into()),
+            _ => self.property(|property| match property {
+                Property::System(key, value) if routing_name(key).eq_ignore_ascii_case(name) => {
+                    Some(value)
+                }
+                _ => None,
+            }),
+        };
+        found.map(Cow::Borrowed)
+    }
+
+    fn json_body(&self) -> Option<&Value> {
+        Some(&self.0.body)
+    }
+
+    fn measurement(&self) -> Option<&Value> {
+        Some(self.1.value)
+    }
+
+    fn item(&self) -> Option<&Value> {
+        self.1
+            .outwards()
+            .map(|it| it.value)
+            .find(|it| it.is_object())
+    }
+
+    fn reads_decimal_text(&self) -> bool {
+        true
+    }
+}
+
+/// Gives a sensor's two readings with one local time both of its instants. `folds` has the position of each such reading.
+fn separate_folds(readings: &mut [SensorReading], folds: &[(usize, [Timestamp; 2])]) {
+    let is_newest_first = readings.first().map(|it| it.time) > readings.last().map(|it| it.time);
+    let mut seen = BTreeMap::new();
+    for &(index, [earlier, _]) in folds {
+        let key = (
+            readings[index].source,
+            readings[index].sensor.clone(),
+            earlier,
+        );
+        if let Some(first) = seen.insert(key, index) {
+            let older = &mut readings[if is_newest_first { index } else { first }];
+            (older.time, older.own_time) = (earlier, earlier);
+        }
+    }
+}
+
+/// Removes each reading that an earlier source also has, or makes it invalid if its value differs.
+fn mark_conflicts(readings: &mut Vec<SensorReading>) {
+    if readings.is_sorted_by(|left, right| left.source == right.source) {
+        return;
+    }
+    let mut first = BTreeMap::new();
+    readings.retain_mut(|it| {
+        let Ok(value) = it.value else { return true };
+        let (source, earlier) = *first
+            .entry((it.sensor.clone(), it.own_time))
+            .or_insert((it.source, value));
+        if source != it.source {
+            it.value = Err(InvalidReading::Conflict(value));
+        }
+        source == it.source || earlier != value
+    });
 }
 
 /// Shifts the times of each sensor whose clock is ahead, so that its newest reading has the time of arrival. Readings
@@ -244,34 +400,20 @@ fn subtract_leads(readings: &mut [SensorReading], arrived_at: Timestamp) {
         )
     };
     let mut leads = BTreeMap::<_, Duration>::new();
-    for reading in readings.iter().filter(|it| it.time > arrived_at) {
+    for reading in readings
+        .iter()
+        .filter(|it| it.time > arrived_at && it.time.since(arrived_at) > MAX_SKEW)
+    {
         let lead = leads.entry(clock(reading)).or_default();
         *lead = reading.time.since(arrived_at).max(*lead);
     }
     if leads.is_empty() {
         return;
     }
-    for reading in readings {
+    for reading in readings.iter_mut().filter(|it| it.clock.is_own()) {
         let lead = leads.get(&clock(reading)).copied().unwrap_or_default();
         reading.time = reading.time.saturating_sub(lead);
     }
-}
-
-/// Returns the text at `path` in the innermost item that has it, or else in the body.
-fn look_up<'v>(
-    path: &str,
-    message: &'v Envelope<'_>,
-    context: &Context<'v>,
-) -> Option<Cow<'v, str>> {
-    let path = Fields::name_for(Some(path).filter(|path| !path.is_empty())?, message.device);
-    let mut scopes = context.items.iter().copied().rev().chain([&*message.body]);
-    scopes.find_map(|scope| {
-        let mut found = None;
-        select(scope, &path, &mut Context::default(), &mut |_, value| {
-            found = text_of(value)
-        });
-        found
-    })
 }
 
 /// Returns a string, a number or a boolean as text.
@@ -283,45 +425,21 @@ pub(super) fn text_of(value: &Value) -> Option<Cow<'_, str>> {
     }
 }
 
-/// Like [`number_in`], but `true` and `ON` are 1, and `false` and `OFF` are 0.
+/// Like [`number_in`], but a [switch] is 1 or 0.
 pub(super) fn number_or_switch(value: &Value) -> Option<f64> {
-    let switch = || match value.as_str()?.trim_ascii() {
-        text if text.eq_ignore_ascii_case("on") => Some(true),
-        text => text.eq_ignore_ascii_case("off").then_some(false),
+    number_in(value).or_else(|| switch(value).map(f64::from))
+}
+
+/// Reads a boolean, or the text `true`, `on`, `false` or `off` in any case.
+pub(super) fn switch(value: &Value) -> Option<bool> {
+    let Value::String(text) = value else {
+        return value.as_bool();
     };
-    number_in(value).or_else(|| value.as_bool().or_else(switch).map(f64::from))
-}
-
-/// Returns a reading's absolute or relative time, unless its clock is not set.
-fn own_time(text: &str, arrived_at: Timestamp) -> Option<Timestamp> {
-    let offset = (text.len() <= MAX_TIME_BYTES)
-        .then(|| text.parse().ok())
-        .flatten()
-        .filter(|seconds| (-MAX_RELATIVE_SECONDS..=0.0).contains(seconds));
-    let relative = offset
-        .map(|seconds: f64| arrived_at.saturating_sub(Duration::from_secs_f64(seconds.abs())));
-    relative.or_else(|| parse_time(text).filter(|time| *time >= MIN_SENSOR_TIME))
-}
-
-/// Returns a sensor's time, unless its clock is not set or more than `max_lead` ahead.
-pub(crate) fn plausible_time(
-    text: &str,
-    arrived_at: Timestamp,
-    max_lead: Duration,
-) -> Option<Timestamp> {
-    parse_time(text)
-        .filter(|time| (MIN_SENSOR_TIME..=arrived_at.saturating_add(max_lead)).contains(time))
-}
-
-/// Parses ISO 8601, or Unix time in seconds, milliseconds, microseconds or nanoseconds.
-fn parse_time(text: &str) -> Option<Timestamp> {
-    let text = Some(text)
-        .filter(|text| text.len() <= MAX_TIME_BYTES)?
-        .trim();
-    let Ok(number) = text.parse::<f64>() else {
-        return Timestamp::parse_iso(text).ok();
+    let is_any = |words: [&str; 2]| {
+        words
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(text.trim_ascii()))
     };
-    let in_each_unit = [number * 1e3, number, number / 1e3, number / 1e6];
-    let millis = in_each_unit.into_iter().find(|millis| *millis < 1e14)?;
-    Some(Timestamp(millis as u64))
+    let is_on = is_any(["true", "on"]);
+    (is_on || is_any(["false", "off"])).then_some(is_on)
 }

@@ -7,6 +7,8 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 
 use super::{Measurement, round};
+use crate::body::{Decoders, Payload, Unreadable};
+use crate::codec::Transient;
 use crate::event::Record;
 use crate::id::Generation;
 use crate::telemetry::Fields;
@@ -17,12 +19,16 @@ use crate::time::Timestamp;
 pub struct ReadingHistory {
     measurement: Measurement,
     times: Range<Timestamp>,
+    /// Only until the upgrade to 0.8 is finished, after which a [report](crate::telemetry::Report) serves steps.
     step: Option<Duration>,
     /// Senders with a lower generation belong to a deleted device with the same id.
     generation: Generation,
-    /// By time and sensor. Without a step, a descending counter keeps the readings of one time apart.
+    /// By time and sensor. Without a step, the last part is the sensor's own time, or else a descending counter that keeps
+    /// the readings of one time apart.
     entries: BTreeMap<(Timestamp, String, usize), ReadingStats>,
     pub invalid: u64,
+    /// The time in `entries` and the source of each sensor and own time.
+    timed: Transient<BTreeMap<(String, Timestamp), (Timestamp, usize)>>,
 }
 
 /// The aggregates of one or more readings.
@@ -52,23 +58,23 @@ impl ReadingHistory {
             generation,
             entries: BTreeMap::new(),
             invalid: 0,
+            timed: Transient::default(),
         }
     }
 
     /// Adds a message that is older than all before it, or breaks if the page may have no room for its readings.
-    pub fn add(&mut self, at: Timestamp, record: &Record) -> ControlFlow<()> {
-        let Ok(event) = record.event() else {
-            return ControlFlow::Continue(());
-        };
-        if record.generation().get() < self.generation.get() {
+    pub fn add(&mut self, at: Timestamp, record: &Record, decoders: &Decoders) -> ControlFlow<()> {
+        if record.generation() < self.generation || !self.measurement.may_read(&Payload::of(record))
+        {
             return ControlFlow::Continue(());
         }
-        let Some(fields) = Fields::with_non_finite(&event) else {
-            // It has too many values or levels.
-            self.invalid += u64::from(matches!(event.body.first(), Some(b'{' | b'[')));
-            return ControlFlow::Continue(());
+        let mut readings = match Fields::of(record, decoders) {
+            Ok(fields) => self.measurement.extract(record, &fields, at),
+            Err(cause) => {
+                self.invalid += u64::from(cause != Unreadable::Binary);
+                Vec::new()
+            }
         };
-        let mut readings = self.measurement.extract(record, fields.body(), at);
         readings.retain(|reading| self.times.contains(&reading.time));
         if self.entries.len() + readings.len() > Self::MAX_ENTRIES {
             return ControlFlow::Break(());
@@ -81,6 +87,30 @@ impl ReadingHistory {
             let time = reading.time.0;
             let key = match self.step.map(|step| step.as_millis().max(1) as u64) {
                 Some(step) => (Timestamp(time - time % step), reading.sensor, 0),
+                None if reading.clock.is_own() => {
+                    // This reading has arrived first, so it replaces a repeat, unless that is of an earlier source.
+                    let own_time = reading.own_time.0 as usize;
+                    let identity = (reading.sensor.clone(), reading.own_time);
+                    if self
+                        .timed
+                        .0
+                        .get(&identity)
+                        .is_some_and(|(_, source)| *source < reading.source)
+                    {
+                        continue;
+                    }
+                    if let Some((time, _)) = self
+                        .timed
+                        .0
+                        .insert(identity, (reading.time, reading.source))
+                        && let Some(repeat) =
+                            self.entries
+                                .remove(&(time, reading.sensor.clone(), own_time))
+                    {
+                        self.invalid += u64::from(repeat.min != value);
+                    }
+                    (reading.time, reading.sensor, own_time)
+                }
                 None => (
                     reading.time,
                     reading.sensor,
@@ -96,10 +126,17 @@ impl ReadingHistory {
         ControlFlow::Continue(())
     }
 
-    /// Returns the time, the sensor and the values of each entry, newest first.
-    pub fn entries(&self) -> impl Iterator<Item = (Timestamp, &str, ReadingStats)> {
-        let all = self.entries.iter().rev();
-        all.map(|((time, sensor, _), stats)| (*time, sensor.as_str(), *stats))
+    /// Returns the time, the sensor, the sensor's own time and the values of each entry, newest first.
+    pub fn entries(
+        &self,
+    ) -> impl Iterator<Item = (Timestamp, &str, Option<Timestamp>, ReadingStats)> {
+        self.entries
+            .iter()
+            .rev()
+            .map(|((time, sensor, last), stats)| {
+                let own_time = (*last > Self::MAX_ENTRIES).then_some(Timestamp(*last as u64));
+                (*time, sensor.as_str(), own_time, *stats)
+            })
     }
 }
 
@@ -113,7 +150,7 @@ impl ReadingStats {
         }
     }
 
-    pub(super) fn of(value: f64) -> Self {
+    pub(crate) fn of(value: f64) -> Self {
         Self::new(value, value, value, 1)
     }
 

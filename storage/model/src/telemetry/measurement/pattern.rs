@@ -3,40 +3,94 @@
 use serde_json::Value;
 
 use super::SENSOR_PLACEHOLDER;
-use crate::telemetry::Fields;
+use crate::id::with_device;
+use crate::plain::check_filter;
 use crate::telemetry::items::{Selector, items_of};
 
-/// What surrounds a selected value.
-#[derive(Debug, Default)]
-pub(super) struct Context<'v> {
-    /// The parts of the topic and the keys that `{sensor}` has matched, outermost first.
-    pub(super) captures: Vec<&'v str>,
-    /// The array items on the path, outermost first.
-    pub(super) items: Vec<&'v Value>,
+/// Selects all items of an array, and makes each position a sensor.
+pub(super) const EACH_POSITION: &str = "[{sensor}]";
+
+/// A value in a body, and the way to it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Place<'p, 'v> {
+    pub(super) value: &'v Value,
+    pub(super) step: Step<'v>,
+    parent: Option<&'p Place<'p, 'v>>,
+}
+
+/// How a path has come from a value's parent to the value.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Step<'v> {
+    Body,
+    Key(&'v str),
+    /// A key of which `{sensor}` has matched this part.
+    Capture(&'v str),
+    Item,
+    /// An item that [`EACH_POSITION`] has selected.
+    Position(usize),
+}
+
+impl<'p, 'v> Place<'p, 'v> {
+    pub(super) fn of_body(value: &'v Value) -> Self {
+        Self {
+            value,
+            step: Step::Body,
+            parent: None,
+        }
+    }
+
+    pub(super) fn child(&'p self, step: Step<'v>, value: &'v Value) -> Self {
+        Self {
+            value,
+            step,
+            parent: Some(self),
+        }
+    }
+
+    /// Returns this place and those around it, the innermost first.
+    pub(super) fn outwards(&self) -> impl Iterator<Item = &Place<'p, 'v>> {
+        std::iter::successors(Some(self), |place| place.parent)
+    }
+
+    /// Returns whether the paths in `sensor` and `time` can begin here.
+    pub(super) fn is_scope(&self) -> bool {
+        !matches!(self.step, Step::Key(_))
+    }
+
+    /// Returns the string, number or boolean at `path` in the innermost scope that has one.
+    pub(super) fn look_up(&self, path: &str) -> Option<&'v Value> {
+        let mut scopes = self
+            .outwards()
+            .filter(|it| it.is_scope() && !path.is_empty());
+        scopes.find_map(|scope| {
+            let mut found = None;
+            select(&Place::of_body(scope.value), path, &mut |it| {
+                found = Some(it.value)
+            });
+            found.filter(|value| !value.is_null())
+        })
+    }
 }
 
 pub(super) fn check_topic(filter: &str) -> Result<(), String> {
-    let mut levels = filter.split('/').peekable();
-    while let Some(level) = levels.next() {
-        let is_wildcard = level == "+" || level == "#" && levels.peek().is_none();
-        if level.contains(['+', '#']) && !is_wildcard {
-            return Err("in topic, + must be a whole level, and # the last one".to_owned());
-        }
-        if level.matches(SENSOR_PLACEHOLDER).count() > 1 {
-            return Err(format!(
-                "a level of topic has {SENSOR_PLACEHOLDER} at most once"
-            ));
-        }
+    if filter
+        .split('/')
+        .any(|level| level.matches(SENSOR_PLACEHOLDER).count() > 1)
+    {
+        return Err(format!(
+            "a level of topic has {SENSOR_PLACEHOLDER} at most once"
+        ));
     }
-    Ok(())
+    check_filter(filter)
 }
 
 pub(super) fn check_path(path: &str) -> Result<(), String> {
+    let path = path.replace(EACH_POSITION, "[*]");
     for (start, _) in path.match_indices(SENSOR_PLACEHOLDER) {
         let before = &path[..start];
         if before.rfind('[') > before.rfind(']') {
             return Err(format!(
-                "path cannot have {SENSOR_PLACEHOLDER} in brackets: write [*], and name the member in sensor"
+                "path has {SENSOR_PLACEHOLDER} in brackets only by itself: write [*], and name the member in sensor"
             ));
         }
         if last_key(before).contains(SENSOR_PLACEHOLDER) {
@@ -51,7 +105,7 @@ pub(super) fn check_path(path: &str) -> Result<(), String> {
     Ok(())
 }
 
-pub(super) fn last_key(path: &str) -> &str {
+fn last_key(path: &str) -> &str {
     path.rsplit(['.', ']']).next().unwrap_or_default()
 }
 
@@ -89,7 +143,7 @@ pub(super) fn match_topic<'t>(filter: &str, topic: &'t str, device: &str) -> Opt
         }
         let name = names.next()?;
         // An id may contain + or #, so it is inserted only after the wildcards are handled.
-        let own = Fields::name_for(level, device);
+        let own = with_device(level, device);
         match own.split_once(SENSOR_PLACEHOLDER) {
             Some((before, after)) => captures.push(capture(name, before, after)?),
             None if level == "+" || own == name => {}
@@ -105,24 +159,20 @@ fn capture<'t>(text: &'t str, before: &str, after: &str) -> Option<&'t str> {
         .filter(|it| !it.is_empty())
 }
 
-/// Passes the values at `path` to `found`, in the order of their arrays. As in [`Fields`], keys
-/// may contain dots and brackets. Only scalars are found.
-pub(super) fn select<'v>(
-    value: &'v Value,
-    path: &str,
-    context: &mut Context<'v>,
-    found: &mut dyn FnMut(&Context<'v>, &'v Value),
-) {
-    match value {
+/// Passes the values at `path` below `place` to `found`, in the order of their arrays. As in the name of a field, keys may
+/// contain dots and brackets. Only scalars are found.
+pub(super) fn select<'v>(place: &Place<'_, 'v>, path: &str, found: &mut dyn FnMut(&Place<'_, 'v>)) {
+    match place.value {
         Value::Array(array) => {
-            let Some(selector) = Selector::parse(path) else {
-                return;
-            };
-            for item in items_of(array) {
-                if let Some(rest) = selector.apply(item).and_then(after_step) {
-                    context.items.push(item.value);
-                    select(item.value, rest, context, found);
-                    context.items.pop();
+            if let Some(rest) = path.strip_prefix(EACH_POSITION).and_then(after_step) {
+                for (index, item) in array.iter().enumerate() {
+                    select(&place.child(Step::Position(index), item), rest, found);
+                }
+            } else if let Some(selector) = Selector::parse(path) {
+                for item in items_of(array) {
+                    if let Some(rest) = selector.apply(item).and_then(after_step) {
+                        select(&place.child(Step::Item, item.value), rest, found);
+                    }
                 }
             }
         }
@@ -139,18 +189,16 @@ pub(super) fn select<'v>(
             });
             for (key, child) in members.iter().filter(|_| !path.is_empty()) {
                 if let Some(rest) = path.strip_prefix(key.as_str()).and_then(after_step) {
-                    select(child, rest, context, found);
+                    select(&place.child(Step::Key(key), child), rest, found);
                 } else if let Some((before, (after, rest))) = pattern
                     && let (Some(name), Some(rest)) =
                         (capture(key, before, after), after_step(rest))
                 {
-                    context.captures.push(name);
-                    select(child, rest, context, found);
-                    context.captures.pop();
+                    select(&place.child(Step::Capture(name), child), rest, found);
                 }
             }
         }
-        _ if path.is_empty() => found(context, value),
+        _ if path.is_empty() => found(place),
         _ => {}
     }
 }

@@ -1,23 +1,28 @@
 //! Tries a definition on a sample of the devices, and proposes sources for the fields that it does not read.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 
 use bincode::{Decode, Encode};
 
 use super::candidates::Candidates;
-use super::extract::{Envelope, Selected};
-use super::{Measurement, ReadingStats, SENSOR_PLACEHOLDER, Source};
+use super::clock::Clock;
+use super::extract::Envelope;
+use super::findings::{Finding, Inspection};
+use super::{Measurement, ReadingStats, Source};
+use crate::body::{Decoders, Payload, is_encoded};
+use crate::codec::Extension;
 use crate::event::Record;
+use crate::excerpt::abbreviate;
 use crate::id::DeviceId;
+use crate::telemetry::Fields;
 use crate::telemetry::fields::MAX_NAME_BYTES;
-use crate::telemetry::{DEVICE_PLACEHOLDER, Fields};
 use crate::time::Timestamp;
 
 /// The maximum number of distinct fields in a preview.
 const MAX_FIELDS: usize = 2048;
-const MAX_PROPOSALS: usize = 100;
-const CHIRPSTACK_PREFIX: &str = "application/+/";
+/// The maximum number of one source's findings of each kind.
+const MAX_FINDINGS: usize = 16;
 
 /// A definition to try.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -26,7 +31,7 @@ pub struct PreviewQuery {
     /// A field with this name is an exact proposal. In lower case, like `like`.
     name: String,
     /// Fields whose names contain this are proposed.
-    like: String,
+    pub(super) like: String,
     /// The condition of a twin query. Empty for all devices.
     pub condition: String,
 }
@@ -34,6 +39,8 @@ pub struct PreviewQuery {
 /// What a definition reads in a sample of the devices.
 #[derive(Debug, Clone, Encode, Decode)]
 pub struct MeasurementPreview {
+    /// If any message cannot be read, their number, and the device and cause of one. Since level 11.
+    pub(super) unreadable: Extension<(u64, String)>,
     pub sampled_devices: u32,
     /// One for each source of the definition.
     pub sources: Vec<SourceSummary>,
@@ -44,6 +51,8 @@ pub struct MeasurementPreview {
 /// What one source reads.
 #[derive(Debug, Clone, Default, Encode, Decode)]
 pub struct SourceSummary {
+    /// Since level 11.
+    pub(super) findings: Extension<Finding>,
     /// The positions in the sample of the devices with a valid reading.
     pub devices: BTreeSet<u32>,
     /// One of those devices.
@@ -61,6 +70,54 @@ pub struct Proposal {
     /// Whether the field has the measurement's name, rather than a similar one.
     pub is_exact: bool,
     pub summary: SourceSummary,
+}
+
+/// What a decoder reads in a sample of the devices.
+#[derive(Debug, Clone, Default, Encode, Decode)]
+pub struct DecoderPreview {
+    /// The number of sampled messages that it selects, except those in JSON.
+    pub messages: u64,
+    pub decoded: u64,
+    /// The number of those that have other values without it.
+    pub changed: u64,
+    /// The start of one decoded body, in JSON.
+    pub example: Option<String>,
+    /// The device and the cause of one failure.
+    pub failure: Option<String>,
+}
+
+impl DecoderPreview {
+    /// Adds a message. `decoders` has only the one to try, and `current` those of the hub.
+    pub fn add(&mut self, record: &Record, decoders: &Decoders, current: &Decoders) {
+        let payload = Payload::of(record);
+        if decoders.selects(&payload) && is_encoded(&payload, decoders) {
+            self.messages += 1;
+            let fields = Fields::of(record, decoders);
+            let differs =
+                |now: Fields<'_>| !fields.as_ref().is_ok_and(|it| it.body() == now.body());
+            self.changed += u64::from(Fields::of(record, current).is_ok_and(differs));
+            match fields {
+                Ok(fields) => {
+                    self.decoded += 1;
+                    self.example
+                        .get_or_insert_with(|| abbreviate(&fields.body().to_string(), 256));
+                }
+                Err(cause) => drop(
+                    self.failure
+                        .get_or_insert(format!("{}: {cause}", payload.device)),
+                ),
+            }
+        }
+    }
+
+    /// Adds the preview of another partition.
+    pub fn merge(&mut self, other: Self) {
+        self.messages += other.messages;
+        self.decoded += other.decoded;
+        self.changed += other.changed;
+        self.example = self.example.take().or(other.example);
+        self.failure = self.failure.take().or(other.failure);
+    }
 }
 
 impl PreviewQuery {
@@ -89,6 +146,7 @@ impl PreviewQuery {
 impl MeasurementPreview {
     pub fn new(query: &PreviewQuery) -> Self {
         Self {
+            unreadable: Extension::default(),
             sampled_devices: 0,
             sources: vec![SourceSummary::default(); query.measurement.sources.len()],
             fields: BTreeMap::new(),
@@ -101,39 +159,63 @@ impl MeasurementPreview {
         query: &PreviewQuery,
         device: &DeviceId,
         messages: &[(Timestamp, Record)],
+        decoders: &Decoders,
     ) {
         let position = self.sampled_devices;
         self.sampled_devices += 1;
-        let mut candidates = Candidates::default();
+        let (mut candidates, mut inspection) = (Candidates::default(), Inspection::default());
         for (at, record) in messages {
-            if let Ok(event) = record.event()
-                && let Some(fields) = Fields::with_non_finite(&event)
-                && let Some(message) = Envelope::new(record, fields.body(), *at)
-            {
-                let mut selected = Selected::new();
-                for reading in query.measurement.read(&message, &mut selected) {
-                    let summary = &mut self.sources[reading.source];
-                    match reading.value {
-                        Ok(value) => summary.add(
-                            (position, device),
-                            ReadingStats::of(value),
-                            [reading.sensor],
-                        ),
-                        Err(_) => summary.invalid += 1,
+            let definition = &query.measurement;
+            let fields = match Fields::of(record, decoders) {
+                Ok(fields) => fields,
+                Err(cause) => {
+                    if definition.sources.is_empty() || definition.may_read(&Payload::of(record)) {
+                        self.add_unreadable((1, format!("{device}: {cause}")));
                     }
+                    continue;
                 }
-                candidates.add(&message, &selected, &query.name, &query.like);
+            };
+            let (message, mut taken) = (Envelope::of(record, &fields, *at), BTreeSet::new());
+            let readings = query.measurement.inspect(&message, &mut |place, reading| {
+                taken.insert(std::ptr::from_ref(place.value));
+                if let Some(reading) = reading {
+                    let source = &query.measurement.sources[reading.source];
+                    inspection.add_value((&query.name, source), place, reading, *at);
+                }
+            });
+            inspection.add_readings(&readings);
+            for reading in readings {
+                let summary = &mut self.sources[reading.source];
+                match reading.value {
+                    Ok(value) => summary.add(
+                        (position, device),
+                        ReadingStats::of(value),
+                        [reading.sensor],
+                    ),
+                    Err(_) => summary.invalid += 1,
+                }
             }
+            candidates.add(&message, &taken, &query.name, &query.like);
         }
-        for (source, stats, sensors, is_exact) in
-            candidates.into_sources().filter(|it| it.0.check().is_ok())
+        for (source, finding) in inspection.finish() {
+            self.sources[source].note(finding);
+        }
+        for found in candidates
+            .0
+            .into_values()
+            .filter(|it| it.source.check().is_ok())
         {
             let mut summary = SourceSummary::default();
-            summary.add((position, device), stats, sensors);
+            summary.add((position, device), found.stats, found.sensors);
+            summary.note(if found.is_switch {
+                Finding::Switch
+            } else {
+                Finding::Number
+            });
             self.add_field(
                 Proposal {
-                    source,
-                    is_exact,
+                    source: found.source,
+                    is_exact: found.is_exact,
                     summary,
                 },
                 0,
@@ -141,10 +223,31 @@ impl MeasurementPreview {
         }
     }
 
+    /// Removes what a node of release 0.7 cannot decode.
+    pub fn remove_findings(&mut self) {
+        self.unreadable = Extension::default();
+        let fields = self.fields.values_mut().map(|it| &mut it.summary);
+        fields
+            .chain(&mut self.sources)
+            .for_each(|it| it.findings = Extension::default());
+    }
+
+    fn add_unreadable(&mut self, found: (u64, String)) {
+        match self.unreadable.0.first_mut() {
+            Some((count, _)) => *count += found.0,
+            None => self.unreadable.0.push(found),
+        }
+    }
+
     /// Adds the preview of another partition.
     pub fn merge(&mut self, other: Self) {
         let offset = self.sampled_devices;
         self.sampled_devices += other.sampled_devices;
+        other
+            .unreadable
+            .0
+            .into_iter()
+            .for_each(|it| self.add_unreadable(it));
         for (sum, summary) in self.sources.iter_mut().zip(other.sources) {
             sum.merge(summary, offset);
         }
@@ -159,8 +262,11 @@ impl MeasurementPreview {
         if self.fields.len() < MAX_FIELDS || self.fields.contains_key(&key) {
             let sum = self.fields.entry(key).or_insert(Proposal {
                 summary: SourceSummary::default(),
-                ..field
+                ..field.clone()
             });
+            if sum.source.time.is_empty() {
+                sum.source.time = field.source.time;
+            }
             sum.summary.merge(field.summary, offset);
         }
     }
@@ -174,82 +280,59 @@ impl MeasurementPreview {
     pub fn fields(&self) -> impl Iterator<Item = &Proposal> {
         self.fields.values()
     }
-
-    /// Like [`MeasurementPreview::fields`], but merges those that differ in one topic level or inner key. Exact ones come
-    /// first. So do those with a topic, because a source without one would take their values.
-    pub fn proposals(&self, query: &PreviewQuery) -> Vec<Proposal> {
-        let fields = Vec::from_iter(self.fields());
-        let mut groups = BTreeMap::<[String; 3], Vec<(usize, String)>>::new();
-        for (index, field) in fields.iter().enumerate() {
-            for (source, sensor) in generalizations(&field.source, &query.like) {
-                groups
-                    .entry(key_of(&source))
-                    .or_default()
-                    .push((index, sensor));
-            }
-        }
-        // A name with several levels joins a group, but does not justify one.
-        let size =
-            |members: &[(usize, String)]| members.iter().filter(|it| !it.1.contains('/')).count();
-        let mut groups = Vec::from_iter(groups);
-        groups.sort_by_cached_key(|(_, members)| Reverse(size(members)));
-        let mut unmerged = BTreeMap::from_iter(fields.iter().copied().enumerate());
-        let mut proposals = Vec::new();
-        for ([topic, path, _], mut members) in groups {
-            members.retain(|(index, _)| unmerged.contains_key(index));
-            if size(&members) < 2 {
-                continue;
-            }
-            let first = fields[members[0].0];
-            let mut merged = Proposal {
-                source: Source {
-                    topic,
-                    path,
-                    ..first.source.clone()
-                },
-                is_exact: first.is_exact,
-                summary: SourceSummary::default(),
-            };
-            for (index, sensor) in members {
-                let mut summary = fields[index].summary.clone();
-                unmerged.remove(&index);
-                if sensor != DEVICE_PLACEHOLDER {
-                    let named = summary
-                        .sensors
-                        .iter()
-                        .map(|name| format!("{sensor}/{name}"));
-                    summary.sensors = named
-                        .chain(summary.sensors.is_empty().then(|| sensor.clone()))
-                        .collect();
-                }
-                merged.summary.merge(summary, 0);
-            }
-            proposals.push(merged);
-        }
-        proposals.extend(unmerged.into_values().cloned());
-        // A UUID may be all that tells two sensors apart, unless it is that of a ChirpStack application.
-        for Proposal { source, .. } in &mut proposals {
-            let kept = source
-                .topic
-                .strip_prefix(CHIRPSTACK_PREFIX)
-                .map_or(0, |_| CHIRPSTACK_PREFIX.len());
-            let rest = source.topic.split_off(kept);
-            source.topic += &rest.replace('+', SENSOR_PLACEHOLDER);
-        }
-        proposals.sort_by_key(|it| {
-            (
-                !it.is_exact,
-                it.source.topic.is_empty(),
-                it.source.sensor.is_empty(),
-                Reverse(it.summary.devices.len()),
-            )
-        });
-        proposals.truncate(MAX_PROPOSALS);
-        proposals
-    }
 }
 
 impl SourceSummary {
+    /// Returns whether any reading has its own time, and whether any has that of its arrival.
+    pub fn clocks(&self) -> (bool, bool) {
+        let has = |clocks: [Clock; 3]| clocks.into_iter().any(|it| self.has(&Finding::Clock(it)));
+        (
+            has([Clock::Own, Clock::WithoutZone, Clock::Relative]),
+            has([Clock::Arrival, Clock::Missing, Clock::Unusable]),
+        )
+    }
+
+    /// Returns the paths of the first unused members around the values.
+    pub fn neighbours(&self) -> impl Iterator<Item = &str> {
+        self.findings.0.iter().filter_map(|finding| match finding {
+            Finding::Neighbour(path) => Some(path.as_str()),
+            _ => None,
+        })
+    }
+
+    /// Returns the unused member that looks most as if it named the sensor.
+    pub fn recurring_member(&self) -> Option<&str> {
+        self.recurring().map(|(.., member)| member)
+    }
+
+    /// Like [`Self::recurring_member`], after whether it is an id and the number of its values.
+    pub(super) fn recurring(&self) -> Option<(bool, u32, &str)> {
+        let all = self.findings.0.iter().filter_map(|finding| match finding {
+            Finding::Recurs {
+                is_id,
+                values,
+                member,
+            } => Some((*is_id, *values, member.as_str())),
+            _ => None,
+        });
+        all.max()
+    }
+
+    pub(super) fn has(&self, finding: &Finding) -> bool {
+        self.findings.0.contains(finding)
+    }
+
+    fn note(&mut self, finding: Finding) {
+        let similar = self
+            .findings
+            .0
+            .iter()
+            .filter(|it| discriminant(*it) == discriminant(&finding));
+        if similar.count() < MAX_FINDINGS && !self.has(&finding) {
+            self.findings.0.push(finding);
+        }
+    }
+
     fn add(
         &mut self,
         (position, id): (u32, &DeviceId),
@@ -259,20 +342,22 @@ impl SourceSummary {
         let sensors = sensors
             .into_iter()
             .filter(|name| !name.is_empty() && name != id.as_str());
-        self.merge(
-            Self {
-                devices: [position].into(),
-                example: Some(id.clone()),
-                sensors: sensors.collect(),
-                stats: Some(stats),
-                invalid: 0,
-            },
-            0,
-        );
+        self.sensors
+            .extend(sensors.take(Measurement::MAX_SENSORS - self.sensors.len()));
+        self.devices.insert(position);
+        self.example.get_or_insert_with(|| id.clone());
+        self.add_stats(stats);
+    }
+
+    fn add_stats(&mut self, stats: ReadingStats) {
+        match &mut self.stats {
+            Some(sum) => sum.merge(stats),
+            None => self.stats = Some(stats),
+        }
     }
 
     /// `offset` is the number of sampled devices that precede those of `other`.
-    fn merge(&mut self, other: Self, offset: u32) {
+    pub(super) fn merge(&mut self, other: Self, offset: u32) {
         self.devices
             .extend(other.devices.iter().map(|position| position + offset));
         self.example = self.example.take().or(other.example);
@@ -280,76 +365,12 @@ impl SourceSummary {
         while self.sensors.len() > Measurement::MAX_SENSORS {
             self.sensors.pop_last();
         }
-        match (&mut self.stats, other.stats) {
-            (Some(sum), Some(stats)) => sum.merge(stats),
-            (sum, stats) => *sum = sum.or(stats),
-        }
+        other.stats.into_iter().for_each(|it| self.add_stats(it));
+        other.findings.0.into_iter().for_each(|it| self.note(it));
         self.invalid += other.invalid;
     }
 }
 
-fn key_of(source: &Source) -> [String; 3] {
+pub(super) fn key_of(source: &Source) -> [String; 3] {
     [&source.topic, &source.path, &source.sensor].map(String::clone)
-}
-
-/// Returns each source that has `{sensor}` in place of a topic level, the end of the topic or an inner key, with the text
-/// that it replaces. Parts that contain `like` stay.
-fn generalizations(source: &Source, like: &str) -> Vec<(Source, String)> {
-    let mut all = Vec::new();
-    let (levels, keys) = (
-        Vec::from_iter(source.topic.split('/')),
-        Vec::from_iter(source.path.split('.')),
-    );
-    let replace = |parts: &[&str], range: std::ops::Range<usize>, separator: &str| {
-        let whole = parts[range.clone()].join(separator);
-        // Shelly numbers its sensors, as in `temperature:100`.
-        let kept = whole
-            .find(':')
-            .filter(|colon| whole[..*colon].to_lowercase().contains(like))
-            .map_or(0, |colon| colon + 1);
-        let (placeholder, replaced) = (
-            [&whole[..kept], SENSOR_PLACEHOLDER].concat(),
-            &whole[kept..],
-        );
-        let is_name = !replaced.is_empty()
-            && !replaced.contains(['+', '[', ']'])
-            && !replaced.to_lowercase().contains(like);
-        let pattern = [
-            &parts[..range.start],
-            &[placeholder.as_str()],
-            &parts[range.end..],
-        ]
-        .concat();
-        is_name.then(|| (pattern.join(separator), replaced.to_owned()))
-    };
-    for start in 0..levels.len() {
-        for end in BTreeSet::from([start + 1, levels.len()])
-            .into_iter()
-            .filter(|end| start > 0 || *end == 1)
-        {
-            let found = replace(&levels, start..end, "/");
-            all.extend(found.map(|(topic, name)| {
-                (
-                    Source {
-                        topic,
-                        ..source.clone()
-                    },
-                    name,
-                )
-            }));
-        }
-    }
-    for index in 0..keys.len() - 1 {
-        let found = replace(&keys, index..index + 1, ".");
-        all.extend(found.map(|(path, name)| {
-            (
-                Source {
-                    path,
-                    ..source.clone()
-                },
-                name,
-            )
-        }));
-    }
-    all
 }

@@ -17,10 +17,13 @@ pub(super) fn resolve(body: &Value) -> Cow<'_, Value> {
     body
 }
 
-fn is_pack(items: &[Value]) -> bool {
-    items
-        .first()
-        .is_some_and(|first| BASE_FIELDS.iter().any(|name| first.get(name).is_some()))
+/// Returns whether the first item has a base field. SenML also needs names; without them, `bv` may be a battery's voltage.
+pub(super) fn is_pack(items: &[Value]) -> bool {
+    let has_base = |first: &Value| BASE_FIELDS.iter().any(|name| first.get(name).is_some());
+    items.first().is_some_and(has_base)
+        && items
+            .iter()
+            .any(|it| it["bn"].is_string() || it["n"].is_string())
 }
 
 fn has_pack(value: &Value) -> bool {

@@ -19,6 +19,7 @@ use crate::telemetry::Fields;
 use crate::time::Timestamp;
 
 mod proposals;
+mod sources;
 
 const NOW: Timestamp = Timestamp::from_secs(1_700_000_000);
 
@@ -35,7 +36,7 @@ fn source(text: &str) -> Source {
     }
 }
 
-fn measurement(sources: &[&str]) -> Measurement {
+pub(in crate::telemetry) fn measurement(sources: &[&str]) -> Measurement {
     Measurement {
         sources: sources.iter().copied().map(source).collect(),
         ..Measurement::default()
@@ -43,7 +44,7 @@ fn measurement(sources: &[&str]) -> Measurement {
 }
 
 /// Returns a plain MQTT message, or without a topic one of IoT Hub.
-fn record(device: &str, topic: &str, body: &str) -> Record {
+pub(in crate::telemetry) fn record(device: &str, topic: &str, body: &str) -> Record {
     let mut event = Event {
         system: Vec::new(),
         properties: Vec::new(),
@@ -71,9 +72,8 @@ fn record(device: &str, topic: &str, body: &str) -> Record {
 }
 
 fn extract(measurement: &Measurement, record: &Record) -> Vec<SensorReading> {
-    let event = record.event().unwrap();
-    let fields = Fields::with_non_finite(&event).unwrap();
-    measurement.extract(record, fields.body(), NOW)
+    let fields = Fields::of(record, &Decoders::default()).unwrap();
+    measurement.extract(record, &fields, NOW)
 }
 
 /// Returns `SENSOR=VALUE` for each reading of the device `d`, with `@SECONDS` if it is older than its message.
@@ -156,6 +156,7 @@ fn values_are_converted_and_checked() {
         (r#"" 212 ""#, "=21.4"),
         ("true", "=0.3"),
         (r#""OFF""#, "=0.2"),
+        (r#""True""#, "=0.3"),
         ("850", "=OutOfRange(85.2)"),
         ("nan", "=Null"),
         (r#""err""#, r#"=NotANumber("\"err\"")"#),
@@ -177,7 +178,10 @@ fn no_value_or_sensor_is_read_by_two_sources() {
     assert_eq!(read(&all, "d/attic", r#"{"t":1,"probe":7}"#), "7=1");
     assert_eq!(read(&all, "z/bridge", r#"{"t":1}"#), "");
     assert_eq!(read(&all, "", r#"{"t":1,"probe":7}"#), "7=1");
-    assert_eq!(read(&all, "", r#"{"t":1,"backup":2}"#), "=1");
+    assert_eq!(read(&all, "", r#"{"t":1,"backup":1}"#), "=1");
+    assert_eq!(read(&all, "", r#"{"t":1,"backup":2}"#), "=1 =Conflict(2.0)");
+    all.sources[3].name = "spare".to_owned();
+    assert_eq!(read(&all, "", r#"{"t":1,"backup":2}"#), "=1 spare=2");
     assert_eq!(
         read(&measurement(&["|t|probe"]), "", r#"{"t":1}"#),
         "=NoSensor"
@@ -220,12 +224,16 @@ fn sensors_and_times_come_from_the_innermost_item_that_has_them() {
     );
     let ahead = r#"[{"v":20,"t":1700000120},{"v":1,"t":1700000030}]"#;
     let readings = extract(&measurement(&["|[*].v||t"]), &record("d", "", ahead));
-    let found = readings
-        .into_iter()
-        .map(|it| (it.value.unwrap(), it.time, it.has_bad_time));
+    let found = readings.into_iter().map(|it| {
+        (
+            it.value.clone().unwrap(),
+            it.time,
+            it.time_fault().is_some(),
+        )
+    });
     assert_eq!(
         Vec::from_iter(found),
-        [(1.0, Timestamp(NOW.0 - 90_000), false), (20.0, NOW, true)]
+        [(1.0, Timestamp(NOW.0 - 90_000), true), (20.0, NOW, true)]
     );
 }
 
@@ -234,7 +242,7 @@ fn a_clock_that_is_ahead_keeps_its_intervals_and_moves_no_other() {
     // The seconds after the arrival that the sensors a, a and b send, and those before it that result.
     for (sent, expected) in [
         ([3000, 3600, -5], [600, 0, 5]),
-        ([-60, 60, 10], [120, 0, 0]),
+        ([-70, 70, 0], [140, 0, 0]),
         ([900_000_000, 900_000_600, 0], [600, 0, 0]),
         ([-600, 900_000_000, -5], [600, 0, 5]),
     ] {
@@ -380,7 +388,7 @@ proptest! {
         let rules = rules_with(&definition);
         let rule = &rules.by_name["r"];
         let conditions = ValueConditions::new(rule.value.as_ref().unwrap(), &rule.options, &rules.measurements, crate::Level::NEWEST).unwrap();
-        let mut reader = ValueConditions::message_reader([&conditions].into_iter());
+        let mut reader = ValueConditions::message_reader([&conditions].into_iter(), Decoders::default());
         let mut judged = Vec::new();
         conditions.judge(&reader.read(&record, NOW), &Value::Null, &mut |_, verdict| {
             judged.extend(verdict.fault.as_ref().is_none_or(|it| it.kind == FaultKind::BadTime).then(|| (verdict.time.unwrap(), verdict.sensor, verdict.true_branches != 0)));
@@ -388,9 +396,9 @@ proptest! {
         prop_assert_eq!(judged, Vec::from_iter(expected.iter().map(|it| (it.3, it.1.clone(), it.2 > 8.0))));
 
         let mut history = ReadingHistory::new(definition, Timestamp::NEVER..Timestamp::MAX, None, Generation(1));
-        prop_assert!(history.add(NOW, &record).is_continue());
+        prop_assert!(history.add(NOW, &record, &Decoders::default()).is_continue());
         expected.sort_by(|left, right| (left.0, &left.1).cmp(&(right.0, &right.1)));
         expected.reverse();
-        prop_assert_eq!(Vec::from_iter(history.entries().map(|it| (it.0, it.1.to_owned(), it.2.min))), Vec::from_iter(expected.into_iter().map(|it| (it.0, it.1, it.2))));
+        prop_assert_eq!(Vec::from_iter(history.entries().map(|it| (it.0, it.1.to_owned(), it.3.min))), Vec::from_iter(expected.into_iter().map(|it| (it.0, it.1, it.2))));
     }
 }

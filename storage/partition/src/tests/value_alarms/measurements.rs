@@ -163,7 +163,7 @@ fn alarms_survive_an_appended_source_but_are_judged_again_after_another_change()
         assert_eq!(leader.summary(), ["x raised"]);
         define(&mut leader, &["u"]);
         leader.run();
-        assert_eq!(leader.summary(), ["x raised", "x ruleChanged"]);
+        assert_eq!(leader.summary(), ["x raised", "x measurementChanged"]);
     }
 }
 

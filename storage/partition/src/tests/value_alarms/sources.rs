@@ -27,7 +27,7 @@ fn send(leader: &mut Leader, sender: &str, body: Value) -> usize {
 fn every_item_is_tested_once_the_upgrade_is_finished() {
     let batch = json!({"readings": [{"t": 15}, {"t": 16}, {"t": 4}]});
     for (level, field, events) in [
-        (Level::NEWEST, "readings[*].t", 2),
+        (Level::NEWEST, "readings[*].t", 1),
         (Level::NEWEST, "readings[2].t", 0),
         (Level::FLOOR, "readings[*].t", 0),
     ] {
@@ -37,6 +37,31 @@ fn every_item_is_tested_once_the_upgrade_is_finished() {
         send(&mut leader, "a", batch.clone());
         assert_eq!(leader.summary().len(), events, "{field} at {level}");
     }
+}
+
+#[test]
+fn a_cold_item_ends_the_alarm_of_a_warm_one_only_if_it_is_later() {
+    for (seconds_later, open) in [(0, 1), (1, 0)] {
+        let mut rule = spec("field('[*].t') > 8", 0, "");
+        rule.options.time_from = "field('[*].at')".to_owned();
+        let mut leader = start(&rule);
+        let at = leader.replica.now.as_secs() - 60;
+        let batch = json!([{"at": at, "t": 15}, {"at": at + seconds_later, "t": 4}]);
+        assert_eq!(send(&mut leader, "a", batch), open);
+    }
+}
+
+#[test]
+fn an_alarm_from_before_the_upgrade_is_ended_only_by_its_own_source() {
+    let mut leader = Leader::new(&["a", "a/m", "a/n"]);
+    leader.replica.level = Level::FLOOR;
+    leader.save(&spec(TOO_WARM, 0, ""));
+    assert_eq!(send(&mut leader, "a/m", json!({"t": 15})), 1);
+    leader.replica.level = Level::NEWEST;
+    leader.begin_term();
+    assert_eq!(send(&mut leader, "a/n", json!({"t": 4})), 1);
+    assert_eq!(send(&mut leader, "a/m", json!({"t": 4})), 0);
+    assert_eq!(leader.summary().len(), 2);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use roost_admin::telemetry::AGGREGATES;
 use roost_model::event::EventKind;
-use roost_model::telemetry::{EventQuery, Series};
+use roost_model::telemetry::{EventQuery, Series, StepLength};
 use roost_model::{Timestamp, duration};
 
 use crate::error::ApiError;
@@ -142,6 +142,11 @@ fn time(query: &Query, name: &str) -> Result<Option<Timestamp>, ApiError> {
 
 pub(crate) fn step(query: &Query) -> Result<Duration, ApiError> {
     let text = query.get("step")?.unwrap_or("1m");
+    if StepLength::mentions_months(text) {
+        return Err(ApiError::invalid(
+            "step must have a fixed length here: for months and years, use a report on a measurement",
+        ));
+    }
     let step = duration::parse(text).map_err(|error| ApiError::invalid(format!("step {error}")))?;
     if !(MIN_STEP..=MAX_STEP).contains(&step) || !step.subsec_nanos().is_multiple_of(1_000_000) {
         return Err(ApiError::invalid(
@@ -196,6 +201,7 @@ mod tests {
                 "from must not be after to",
             ),
             ("field=t&step=999ms", "step must be 1s"),
+            ("field=t&step=1month", "must have a fixed length"),
             ("field=t&cursor=1", "cursor needs paged"),
             ("field=t&step=5", "lacks a unit"),
             ("field=t&step=1s&from=2026-05-01T00:00:00Z", "at least 9s"),

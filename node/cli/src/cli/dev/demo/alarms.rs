@@ -7,7 +7,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::GATEWAY;
+use super::{GATEWAY, create};
 use crate::service::ServiceClient;
 
 pub(super) const FREEZER_RULE: &str = "freezer-too-warm";
@@ -56,17 +56,6 @@ pub(super) async fn create_rules(client: &ServiceClient) -> anyhow::Result<Vec<&
         }
     }
     Ok(created)
-}
-
-/// Creates a resource unless it exists. Returns whether it did.
-async fn create(client: &ServiceClient, path: &[&str], body: &Value) -> anyhow::Result<bool> {
-    match client.get(path, &[]).await {
-        Ok(_) => return Ok(false),
-        Err(error) if error.is_not_found() => {}
-        Err(error) => return Err(error.into()),
-    }
-    client.send_json(Method::PUT, path, body).await?;
-    Ok(true)
 }
 
 /// Mutes the second freezer, waits for the alarm of the first, and adds a note to it.

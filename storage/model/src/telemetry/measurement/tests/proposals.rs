@@ -15,6 +15,7 @@ fn propose(definition: Measurement, devices: &[(&str, Vec<(String, String)>)]) -
             &query,
             &DeviceId::parse(device).unwrap(),
             &Vec::from_iter(messages),
+            &Decoders::default(),
         );
         preview.merge(part);
     }
@@ -24,9 +25,10 @@ fn propose(definition: Measurement, devices: &[(&str, Vec<(String, String)>)]) -
             path,
             sensor,
             time,
+            name,
             ..
         } = it.source;
-        let text = [topic, path, sensor, time].join("|");
+        let text = [topic, path, sensor, time, name].join("|");
         format!(
             "{}{} {}",
             text.trim_end_matches('|'),
@@ -72,17 +74,17 @@ fn proposals_merge_sensors_and_leave_out_what_is_read() {
             "logger",
             one(
                 "",
-                r#"{"rows":[{"temperature":1,"at":1600000000},{"temperature":2,"at":1600000060}]}"#,
+                r#"{"rows":[{"temperature":1,"ts":1600000000},{"temperature":2,"ts":1600000060}]}"#,
             ),
         ),
     ];
     let expected = [
         "tele/{deviceId}/SENSOR|{sensor}.Temperature! 2",
+        "{deviceId}/sensor/temperature/state! 1",
         "zigbee2mqtt/{sensor}|temperature! 1",
         "application/+/device/{deviceId}/event/up|object.temperature! 1",
-        "{deviceId}/sensor/temperature/state! 1",
         "|[n=temperature].v|bn|t! 1",
-        "|rows[*].temperature||at! 1",
+        "|rows[*].temperature||ts! 1",
         "{deviceId}/events/rpc|params.temperature:{sensor}.tC 1",
     ];
     assert_eq!(propose(Measurement::default(), &devices), expected);
@@ -91,45 +93,61 @@ fn proposals_merge_sensors_and_leave_out_what_is_read() {
 }
 
 #[test]
-fn only_a_member_whose_values_take_turns_is_proposed_as_the_sensor() {
-    type Body = fn(u32) -> Value;
-    let cases: [(Body, &str); 6] = [
+fn proposals_follow_names_and_structure_but_no_values() {
+    let cases: [(&[[&str; 2]], &[&str]); 8] = [
         (
-            |n| json!({"temperature": n, "door": if n % 2 == 0 { "open" } else { "closed" }}),
-            "|temperature! 1",
+            &[[
+                "",
+                r#"{"north":[{"temperature":4}],"south":[{"temperature":45}]}"#,
+            ]],
+            &["|{sensor}[{sensor}].temperature! 1"],
         ),
         (
-            |n| json!({"temperature": n, "freezer": format!("f{}", n % 4)}),
-            "|temperature|freezer! 1",
+            &[["", r#"{"temperature":21,"temperature2":95}"#]],
+            &["|temperature! 1", "|temperature2|||temperature2 1"],
         ),
         (
-            |n| json!({"list": [{"id": "a", "temperature": n}, {"id": "b", "temperature": n}]}),
-            "|list[*].temperature|id! 1",
+            &[["", r#"{"temperature":[25,12]}"#]],
+            &["|temperature[{sensor}]! 1"],
         ),
         (
-            |n| json!({"temperature": n, "messageId": n}),
-            "|temperature! 1",
+            &[[
+                "",
+                r#"{"list":[{"id":"a","temperature":1},{"id":"b","temperature":2}]}"#,
+            ]],
+            &["|list[*].temperature|id! 1"],
         ),
         (
-            |n| json!({"temperature": n, "mode": if n % 16 < 8 { "cool" } else { "defrost" }}),
-            "|temperature! 1",
+            &[["", r#"{"temperature":1134553000,"total":1234567890}"#]],
+            &["|temperature! 1"],
         ),
         (
-            |n| json!({"temperature": n, "humidity": 50 + n % 2}),
-            "|temperature! 1",
+            &[["", r#"{"ts":1600000000000,"values":{"temperature":1}}"#]],
+            &["|values.temperature||ts! 1"],
+        ),
+        (
+            &[
+                ["a/SENSOR", r#"{"temperature":23}"#],
+                ["a/STATE", r#"{"TEMPERATURE":"ON"}"#],
+            ],
+            &["a/SENSOR|temperature! 1", "a/STATE|TEMPERATURE 1"],
+        ),
+        (
+            &[["z/radiator/set", r#"{"temperature":35}"#]],
+            &["z/radiator/set|temperature 1"],
         ),
     ];
-    for (body, expected) in cases {
-        let messages = (0..32).map(|n| (String::new(), body(n).to_string()));
+    for (messages, expected) in cases {
+        let messages = messages.iter().map(|it| it.map(str::to_owned).into());
         assert_eq!(
             propose(Measurement::default(), &[("d", messages.collect())]),
-            [expected]
+            expected
         );
     }
 }
 
 #[test]
-fn proposals_keep_uuids_and_probes_apart() {
+fn proposals_keep_uuids_apart_and_guess_no_sensor() {
     let uuid = |digit: u8| format!("11111111-2222-4333-8444-55555555555{digit}");
     let rooms = [(1, "a"), (2, "a"), (2, "b")].map(|(room, name)| {
         (
@@ -148,9 +166,6 @@ fn proposals_keep_uuids_and_probes_apart() {
             Measurement::default(),
             &[("x", rooms.into()), ("y", probes.into())]
         ),
-        [
-            "room/{sensor}/{sensor}|temperature! 1",
-            "|temperature|probe! 1"
-        ]
+        ["room/{sensor}/{sensor}|temperature! 1", "|temperature! 1"]
     );
 }

@@ -1,4 +1,5 @@
-//! Route conditions. Each is an expression over a message and its sender's twin, and is true, false or undefined.
+//! The conditions of routes and alarm rules, and the formulas of measurements. Each is an expression over a message and
+//! its sender's twin. A condition is true, false or undefined.
 //!
 //! Source: IoT Hub developer guide, "IoT Hub message routing query syntax". See `docs/reference/conditions.md`.
 
@@ -6,10 +7,12 @@ mod alarm;
 mod branch;
 mod evaluate;
 mod expression;
+mod formula;
 mod function;
 mod inputs;
 mod lexer;
 mod parser;
+mod twin_use;
 mod types;
 mod value;
 
@@ -20,11 +23,13 @@ use std::ops::Range;
 use serde::Serialize;
 use serde_json::Value as Json;
 
-use super::twin_use::TwinUse;
+use crate::event::SystemProperty;
 use crate::limits::{MAX_CONDITION_BYTES, MAX_CONDITION_WORK_BYTES};
 pub(crate) use alarm::{AlarmCondition, AlarmOperand};
 use expression::{Expression, Step};
+pub use formula::Formula;
 pub(crate) use inputs::Input;
+pub use twin_use::TwinUse;
 use value::{Type, Value};
 
 /// A condition whose syntax and types were checked.
@@ -35,6 +40,16 @@ pub struct Condition {
     /// The names of the system properties that the condition reads, without their `$`.
     system_names: Vec<String>,
     reads_twin: bool,
+    /// A name such as `8°C`, which stands where a number was probably meant.
+    pub(crate) malformed_number: Option<String>,
+}
+
+/// What an expression belongs to, which decides the names that it can read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Dialect {
+    Route,
+    Alarm,
+    Formula,
 }
 
 /// The message fields that a condition can read. Names are case-insensitive.
@@ -52,8 +67,13 @@ pub trait Subject {
         None
     }
 
-    /// Returns the reading that an alarm rule on a measurement is judging.
+    /// Returns the reading that an alarm rule on a measurement is judging, or the `$value` of a formula.
     fn measurement(&self) -> Option<&Json> {
+        None
+    }
+
+    /// Returns the `$item` of a formula.
+    fn item(&self) -> Option<&Json> {
         None
     }
 
@@ -99,16 +119,15 @@ impl Condition {
     /// # Errors
     /// Returns the first syntax or type error.
     pub fn parse(text: &str) -> Result<Self, InvalidCondition> {
-        Self::parse_for(text, false)
+        Self::parse_for(text, Dialect::Route)
     }
 
-    /// Parses the condition of a route, or that of an [alarm rule](AlarmCondition).
-    fn parse_for(text: &str, is_alarm: bool) -> Result<Self, InvalidCondition> {
+    fn parse_for(text: &str, dialect: Dialect) -> Result<Self, InvalidCondition> {
         let parsed = if text.len() > MAX_CONDITION_BYTES {
             let message = format!("a condition has at most {MAX_CONDITION_BYTES} bytes");
             Err(SpannedError(message, 0..0))
         } else {
-            lexer::tokenize(text).and_then(|tokens| parser::parse(text, &tokens, is_alarm))
+            lexer::tokenize(text).and_then(|tokens| parser::parse(text, &tokens, dialect))
         };
         parsed.map_err(|SpannedError(message, range)| InvalidCondition {
             message,
@@ -122,7 +141,7 @@ impl Condition {
         self.reads_twin
     }
 
-    /// Evaluates the condition. `twin` is the result of [`twin_for_conditions`](super::twin_for_conditions), or null.
+    /// Evaluates the condition. `twin` is the result of [`twin_for_conditions`](crate::routing::twin_for_conditions), or null.
     pub fn evaluate(&self, subject: &impl Subject, twin: &Json) -> Truth {
         let budget = Cell::new(MAX_CONDITION_WORK_BYTES);
         match self.expression.evaluate(subject, twin, &budget) {
@@ -133,7 +152,13 @@ impl Condition {
         }
     }
 
-    pub(super) fn twin_use(&self) -> TwinUse {
+    pub(crate) fn reads_body(&self) -> bool {
+        Input::all_of(&self.expression)
+            .iter()
+            .any(Input::is_in_body)
+    }
+
+    pub(crate) fn twin_use(&self) -> TwinUse {
         let uses = Input::all_of(&self.expression).into_iter();
         let uses = uses.map(|input| match &input.expression {
             Expression::Twin(path) => match path.first() {
@@ -146,7 +171,7 @@ impl Condition {
     }
 
     /// Returns the value in a twin, if the whole condition is a path that begins with `$twin`.
-    pub(super) fn twin_value<'t>(&self, twin: &'t Json) -> Option<&'t Json> {
+    pub(crate) fn twin_value<'t>(&self, twin: &'t Json) -> Option<&'t Json> {
         match &self.expression {
             Expression::Twin(path) => evaluate::follow(twin, path, true),
             _ => None,
@@ -154,7 +179,7 @@ impl Condition {
     }
 
     /// Returns the application properties and `$body` paths in a valid condition. A path ends before its first index.
-    pub(super) fn message_names(text: &str) -> Vec<&str> {
+    pub(crate) fn message_names(text: &str) -> Vec<&str> {
         let tokens = lexer::tokenize(text).unwrap_or_default();
         let names = tokens.iter().enumerate().filter_map(|(index, (token, _))| {
             let is_call = matches!(
@@ -172,15 +197,15 @@ impl Condition {
     }
 
     /// Returns the name of the result type, if it is statically known not to be boolean.
-    pub(super) fn non_boolean_type(&self) -> Option<String> {
+    pub(crate) fn non_boolean_type(&self) -> Option<String> {
         (!self.result.fits(Type::Bool)).then(|| self.result.to_string())
     }
 
-    pub(super) fn system_names(&self) -> &[String] {
+    pub(crate) fn system_names(&self) -> &[String] {
         &self.system_names
     }
 
-    pub(super) fn is_twin_path(&self) -> bool {
+    pub(crate) fn is_twin_path(&self) -> bool {
         matches!(self.expression, Expression::Twin(_))
     }
 }
@@ -192,6 +217,19 @@ impl Place {
             line: text.matches('\n').count() + 1,
             column: last_line.chars().count() + 1,
         }
+    }
+}
+
+/// Returns a property's name in conditions. Source: IoT Hub developer guide, "Create and read IoT Hub messages",
+/// keywords for routing queries.
+pub(crate) fn routing_name(property: SystemProperty) -> &'static str {
+    match property {
+        SystemProperty::MessageId => "messageId",
+        SystemProperty::CorrelationId => "correlationId",
+        SystemProperty::UserId => "userId",
+        SystemProperty::ContentType => "contentType",
+        SystemProperty::ContentEncoding => "contentEncoding",
+        other => other.name(),
     }
 }
 

@@ -1,49 +1,38 @@
-//! Reads a message's body as JSON text, as its content type and content encoding declare it.
+//! Reads a message's body as text, in the encoding that it declares.
 
 use std::borrow::Cow;
 
-use serde_json::Value as Json;
-
 /// The encodings in which conditions read a body; UTF-16 and UTF-32 are little-endian.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum TextEncoding {
+pub(crate) enum TextEncoding {
     Utf8,
     Utf16,
     Utf32,
 }
 
-/// Why `$body` is undefined for a message.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum UnreadableBody {
-    #[error(
-        "$body needs the content type application/json and the content encoding utf-8, utf-16 or utf-32, \
-         or one of these as the type's charset"
-    )]
-    Undeclared,
-    #[error("the body is not valid text in its declared encoding")]
-    NotText,
-    #[error("the body is not JSON at line {line}, column {column}")]
-    NotJson { line: usize, column: usize },
-    #[error("the body is JSON, but $body needs an object")]
-    NotAnObject,
-}
-
-/// Returns the body's encoding if these properties declare it as JSON. Falls back to the content type's `charset`, the
-/// form that IoT Hub's MQTT guide prescribes.
-pub(super) fn declared_encoding(
+/// Returns the body's encoding if these properties declare it as JSON.
+pub(crate) fn declared_encoding(
     content_type: Option<&str>,
     encoding: Option<&str>,
 ) -> Option<TextEncoding> {
-    let mut parts = content_type?.split(';');
-    if !parts
-        .next()?
-        .trim()
-        .eq_ignore_ascii_case("application/json")
-    {
-        return None;
-    }
+    let is_json = media_type(content_type?).eq_ignore_ascii_case("application/json");
+    encoding_of(content_type, encoding).filter(|_| is_json)
+}
+
+/// Returns a content type without its parameters.
+pub(super) fn media_type(content_type: &str) -> &str {
+    content_type.split(';').next().unwrap_or_default().trim()
+}
+
+/// Returns the content encoding, or else the content type's `charset`, the form that IoT Hub's MQTT guide prescribes.
+pub(super) fn encoding_of(
+    content_type: Option<&str>,
+    encoding: Option<&str>,
+) -> Option<TextEncoding> {
     let charset = || {
-        let mut parameters = parts.filter_map(|parameter| parameter.split_once('='));
+        let mut parameters = content_type?
+            .split(';')
+            .filter_map(|parameter| parameter.split_once('='));
         let (_, value) =
             parameters.find(|(name, _)| name.trim().eq_ignore_ascii_case("charset"))?;
         Some(value.trim().trim_matches('"'))
@@ -62,19 +51,8 @@ pub(super) fn declared_encoding(
 }
 
 /// Removes a byte order mark, and the zeros that end a C string.
-pub(super) fn trim(text: &str) -> &str {
+pub(crate) fn trim(text: &str) -> &str {
     text.trim_start_matches('\u{feff}').trim_end_matches('\0')
-}
-
-pub(super) fn parse_object(text: &str) -> Result<Json, UnreadableBody> {
-    match serde_json::from_str::<Json>(&replace_lone_surrogates(text)) {
-        Ok(json) if json.is_object() => Ok(json),
-        Ok(_) => Err(UnreadableBody::NotAnObject),
-        Err(error) => Err(UnreadableBody::NotJson {
-            line: error.line(),
-            column: error.column(),
-        }),
-    }
 }
 
 /// Returns the UTF-16 units that JSON text writes as `\uXXXX`, each with the offset of its backslash.
@@ -112,7 +90,7 @@ pub fn replace_lone_surrogates(json: &str) -> Cow<'_, str> {
 
 impl TextEncoding {
     /// Like [`Self::decode`], but replaces invalid UTF-8 and UTF-16 sequences by U+FFFD.
-    pub(super) fn decode_lossy(self, bytes: &[u8]) -> Option<Cow<'_, str>> {
+    pub(crate) fn decode_lossy(self, bytes: &[u8]) -> Option<Cow<'_, str>> {
         if let Some(text) = self.decode(bytes) {
             return Some(text);
         }
@@ -128,7 +106,7 @@ impl TextEncoding {
     }
 
     /// Decodes and [trims](trim) a body.
-    pub(super) fn decode(self, bytes: &[u8]) -> Option<Cow<'_, str>> {
+    pub(crate) fn decode(self, bytes: &[u8]) -> Option<Cow<'_, str>> {
         let wide: String = match (self, bytes.as_chunks(), bytes.as_chunks()) {
             (Self::Utf8, ..) => return Some(trim(str::from_utf8(bytes).ok()?).into()),
             (Self::Utf16, (units, []), _) => {

@@ -64,6 +64,28 @@ pub(super) fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, SpannedError> {
     Ok(tokens)
 }
 
+/// Returns a name that begins like a number, such as `8°C`, `.5` or `−18`, unless it is used as the text that a property is.
+pub(super) fn malformed_number<'t>(tokens: &[Spanned<'t>]) -> Option<&'t str> {
+    let token = |index: usize| tokens.get(index).map(|(token, _)| token);
+    (0..tokens.len()).find_map(|index| {
+        let Token::Word(word) = token(index)? else {
+            return None;
+        };
+        let (before, after) = (token(index.wrapping_sub(1)), token(index + 1));
+        let is_operand = [before, after].into_iter().any(
+            |it| matches!(it, Some(Token::Operator(it)) if it.precedence() > Operator::NOT),
+        );
+        let is_beside_text = [token(index.wrapping_sub(2)), token(index + 2)]
+            .into_iter()
+            .zip([before, after])
+            .any(|pair| matches!(pair, (Some(Token::Text(_)), Some(Token::Operator(it))) if it.precedence() > Operator::NOT));
+        let continues_path = before == Some(&Token::Punctuation(']'));
+        let digits = word.trim_start_matches(['−', '–', '.']);
+        let is_malformed = digits.starts_with(|first: char| first.is_ascii_digit());
+        (is_malformed && is_operand && !is_beside_text && !continues_path).then_some(*word)
+    })
+}
+
 /// Returns the token at the front of `rest`, with its length.
 fn token(rest: &str, first: char) -> Result<(Token<'_>, usize), SpannedError> {
     if let Some((wrong, right)) = OPERATOR_HINTS

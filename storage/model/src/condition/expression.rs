@@ -17,6 +17,9 @@ pub(super) enum Expression {
     Field(String),
     /// `measurement('name')`
     Measurement(String),
+    /// `$value`
+    Selected,
+    Item(Vec<Step>),
     Twin(Vec<Step>),
     /// The operand, or undefined if that is null. It has no syntax.
     NonNull(Box<Expression>),

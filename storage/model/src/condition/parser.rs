@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use super::expression::{Expression, Operator, Step};
 use super::function::Function;
-use super::lexer::{Spanned, Token, tokenize};
+use super::lexer::{Spanned, Token, malformed_number, tokenize};
 use super::value::{Type, Value};
-use super::{Condition, SpannedError};
+use super::{Condition, Dialect, SpannedError};
 use crate::limits::MAX_CONDITION_DEPTH;
 
 const RESERVED: [&str; 4] = ["select", "from", "where", "into"];
@@ -23,8 +23,7 @@ struct Parser<'p> {
     /// The end offset of the last consumed token.
     end: usize,
     depth: usize,
-    /// Whether this is the condition of an alarm rule.
-    is_alarm: bool,
+    dialect: Dialect,
     reads_twin: bool,
     system_names: Vec<String>,
 }
@@ -35,14 +34,14 @@ struct TypedExpr(Expression, Type, Range<usize>);
 pub(super) fn parse(
     text: &str,
     tokens: &[Spanned<'_>],
-    is_alarm: bool,
+    dialect: Dialect,
 ) -> Result<Condition, SpannedError> {
     let mut parser = Parser {
         text,
         rest: tokens,
         end: 0,
         depth: 0,
-        is_alarm,
+        dialect,
         reads_twin: false,
         system_names: Vec::new(),
     };
@@ -58,6 +57,7 @@ pub(super) fn parse(
         result,
         system_names: parser.system_names,
         reads_twin: parser.reads_twin,
+        malformed_number: malformed_number(tokens).map(str::to_owned),
     })
 }
 
@@ -223,10 +223,10 @@ impl<'p> Parser<'p> {
         let range = self.next_range();
         self.advance();
         if self.accept('(') {
-            if self.is_alarm && word.eq_ignore_ascii_case("field") {
+            if self.dialect == Dialect::Alarm && word.eq_ignore_ascii_case("field") {
                 return self.named_value("field", Expression::Field);
             }
-            if self.is_alarm && word.eq_ignore_ascii_case("measurement") {
+            if self.dialect == Dialect::Alarm && word.eq_ignore_ascii_case("measurement") {
                 return self.named_value("measurement", Expression::Measurement);
             }
             return self.call(word, range);
@@ -236,10 +236,16 @@ impl<'p> Parser<'p> {
             let path = self.path(fields, range.start)?;
             let expression = match path.first() {
                 Some(Step::Field(_)) => Expression::Body(path),
-                _ if self.is_alarm => Expression::Body(path),
+                _ if self.dialect != Dialect::Route => Expression::Body(path),
                 _ => Expression::Constant(Value::Undefined),
             };
             return Ok((expression, Type::Any));
+        }
+        if self.dialect == Dialect::Formula && word.eq_ignore_ascii_case("$value") {
+            return Ok((Expression::Selected, Type::Any));
+        }
+        if self.dialect == Dialect::Formula && root.eq_ignore_ascii_case("$item") {
+            return Ok((Expression::Item(self.path(fields, range.start)?), Type::Any));
         }
         if root.eq_ignore_ascii_case("$twin") {
             let path = self.path(fields, range.start)?;
@@ -282,8 +288,10 @@ impl<'p> Parser<'p> {
                 Some(Token::Number(index)) if index.fract() == 0.0 => {
                     path.push(Step::Index(*index as usize));
                 }
-                Some(Token::Text(key)) if self.is_alarm => path.push(Step::Field(key.clone())),
-                _ if self.is_alarm => {
+                Some(Token::Text(key)) if self.dialect != Dialect::Route => {
+                    path.push(Step::Field(key.clone()))
+                }
+                _ if self.dialect != Dialect::Route => {
                     return Err(self.expected("a whole number or a key in quotes"));
                 }
                 _ => return Err(self.expected("a whole number")),

@@ -11,11 +11,11 @@ use super::inputs::Input;
 use super::lexer::{Token, tokenize};
 use super::types::Expectation;
 use super::value::{Type, Value};
-use super::{Condition, InvalidCondition, Subject, Truth};
+use super::{Condition, Dialect, InvalidCondition, Subject, Truth};
 use crate::event::SystemProperty;
+use crate::id::DEVICE_PLACEHOLDER;
 use crate::limits::MAX_CONDITION_WORK_BYTES;
 use crate::plain::TOPIC_PROPERTY;
-use crate::telemetry::DEVICE_PLACEHOLDER;
 
 /// The system property that marks a gateway's notice.
 const DELIVERY_PROPERTY: &str = SystemProperty::MqttDelivery.name();
@@ -45,7 +45,7 @@ impl AlarmOperand {
     pub(crate) fn parse(text: &str) -> Result<Self, InvalidCondition> {
         let Condition {
             expression, result, ..
-        } = Condition::parse_for(text, true)?;
+        } = Condition::parse_for(text, Dialect::Alarm)?;
         let inputs = Input::all_of(&expression);
         Ok(Self {
             expression,
@@ -87,7 +87,7 @@ impl AlarmOperand {
 
 impl AlarmCondition {
     pub(crate) fn parse(text: &str) -> Result<Self, InvalidCondition> {
-        let condition = Condition::parse_for(text, true)?;
+        let condition = Condition::parse_for(text, Dialect::Alarm)?;
         let inputs = Input::all_of(&condition.expression);
         let reads_notices = inputs.iter().any(|input| {
             input.field().is_some() || is_property(input, &[TOPIC_PROPERTY, DELIVERY_PROPERTY])

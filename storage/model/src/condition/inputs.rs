@@ -125,7 +125,7 @@ impl Input {
 
 fn collect(expression: &Expression, is_optional: bool, inputs: &mut Vec<Input>) {
     let name = match expression {
-        Expression::Constant(_) => return,
+        Expression::Constant(_) | Expression::Selected => return,
         Expression::NonNull(operand) | Expression::Not(operand) | Expression::Negate(operand) => {
             return collect(operand, is_optional, inputs);
         }
@@ -147,6 +147,7 @@ fn collect(expression: &Expression, is_optional: bool, inputs: &mut Vec<Input>) 
         Expression::Application(name) | Expression::SystemOrApplication(name) => name.clone(),
         Expression::System(name) => format!("{{${name}}}"),
         Expression::Body(path) => path_name("$body", path),
+        Expression::Item(path) => path_name("$item", path),
         Expression::Twin(path) => path_name("$twin", path),
         Expression::Field(name) => Input::name_of_field(name),
         Expression::Measurement(name) => format!("measurement({})", quote(name)),

@@ -5,8 +5,8 @@ use std::fmt;
 
 use serde_json::Value as Json;
 
+use crate::body::number_in;
 use crate::limits::MAX_CONDITION_TEXT_BYTES;
-use crate::telemetry::number_in;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Value<'a> {

@@ -5,7 +5,7 @@ use serde_json::Value as Json;
 use super::expression::{Expression, Operator};
 use super::inputs::Input;
 use super::value::{Type, Value};
-use crate::telemetry::number_in;
+use crate::body::number_in;
 
 /// An input, and the type that each of its uses expects.
 #[derive(Debug, Clone)]

@@ -37,7 +37,11 @@ impl Expression {
                 found.map(Value::of_json)
             }
             Self::Field(name) => subject.field(name).map(Value::of_json),
-            Self::Measurement(_) => subject.measurement().map(Value::of_json),
+            Self::Measurement(_) | Self::Selected => subject.measurement().map(Value::of_json),
+            Self::Item(path) => {
+                let found = subject.item().and_then(|item| follow(item, path, false));
+                found.map(Value::of_json)
+            }
             Self::Twin(path) => follow(twin, path, true).map(Value::of_json),
             Self::NonNull(operand) => match operand.evaluate(subject, twin, budget) {
                 Value::Null => None,

@@ -23,7 +23,7 @@ pub fn number_in(value: &Value) -> Option<f64> {
 }
 
 /// Returns a 64-bit integer that [`number_in`] would round.
-pub(super) fn large_integer_in(value: &Value) -> Option<i128> {
+pub(crate) fn large_integer_in(value: &Value) -> Option<i128> {
     let integer = match value {
         Value::Number(number) => number.as_i128()?,
         Value::String(text) => text.trim_ascii().parse::<i128>().ok()?,

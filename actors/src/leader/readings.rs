@@ -1,0 +1,145 @@
+//! Computes a partition's part of a report, in steps that give way to devices.
+
+use roost_model::document::FormerPartitions;
+use roost_model::telemetry::Report;
+use roost_model::{ErrorCode, PartitionId, SequenceNumber, StoredBatch, Timestamp};
+use roost_partition::{ReportError, ReportRun};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+
+use super::{Leadership, ServeAtLeader};
+use crate::ask::{self, NODE_REQUEST_TIMEOUT};
+use crate::wire::error::{Refused, storage_error};
+use crate::wire::events::{EventRange, ReadEvents, ReadFrom};
+use crate::wire::fleet::ComputeReport;
+use crate::wire::request::Answer;
+
+/// The number of events that are fetched from a former partition at once.
+const PAGE_EVENTS: u32 = 4096;
+
+/// Bounds the memory of a partition's reports. Those of one device, as for its chart, do not wait for the others.
+#[derive(Debug)]
+pub(super) struct ReportPermits([Semaphore; 2]);
+
+impl Default for ReportPermits {
+    fn default() -> Self {
+        Self([Semaphore::new(2), Semaphore::new(2)])
+    }
+}
+
+impl ServeAtLeader for ComputeReport {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        timeout(Self::TIME_LIMIT, Box::pin(compute(leadership, self))).await.map_err(|_| {
+            let reason = format!(
+                "a report takes at most {:?}: use a shorter range or name its devices, and run fewer reports at once",
+                Self::TIME_LIMIT
+            );
+            Refused::rejected(ErrorCode::ArgumentInvalid, reason)
+        })?
+    }
+}
+
+async fn compute(leadership: &Leadership, request: ComputeReport) -> Result<Report, Refused> {
+    let (query, decoders) = (
+        *request.query,
+        leadership.context.definitions().decoders.clone(),
+    );
+    if decoders.version() != request.decoders {
+        return Err(Refused::NotLeader(None));
+    }
+    let _permit = leadership.state.reports.0[usize::from(query.devices.len() == 1)]
+        .acquire()
+        .await;
+    leadership.barrier().await?;
+    let former: FormerPartitions = leadership.context.stored();
+    let (count, from) = (leadership.context.partition_count(), query.arrivals().start);
+    let run = leadership.read(move |reader| Ok(ReportRun::new(reader, count, query, decoders)));
+    let mut run = Box::new(run.await?.map_err(refusal)?);
+    for source in former.sources_of(leadership.partition(), count) {
+        run = add_former_events(leadership, source, from, run).await?;
+    }
+    loop {
+        let report;
+        (report, run) = step(leadership, run, ReportRun::step).await?;
+        if let Some(report) = report {
+            return Ok(report);
+        }
+    }
+}
+
+/// Adds the events that stayed in another partition when a restore moved their devices.
+async fn add_former_events(
+    leadership: &Leadership,
+    (partition, end): (PartitionId, SequenceNumber),
+    since: Timestamp,
+    mut run: Box<ReportRun>,
+) -> Result<Box<ReportRun>, Refused> {
+    let context = &leadership.context;
+    let read = async |from, max_events| {
+        let node = context
+            .hub
+            .route(partition)
+            .ok_or(Refused::NotLeader(None))?;
+        let range = EventRange {
+            from,
+            max_events,
+            wait_ms: 0,
+            applied: end,
+            lenient: false,
+        };
+        let page = ask::node(
+            context,
+            node,
+            ReadEvents { partition, range },
+            NODE_REQUEST_TIMEOUT,
+        )
+        .await?;
+        let batches = page
+            .batches
+            .into_iter()
+            .map(|bytes| StoredBatch::decode(bytes.into()));
+        let batches = batches
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(|_| Refused::Unknown)?;
+        Ok::<_, Refused>((batches, page.next, page.info))
+    };
+    let (oldest, _, info) = Box::pin(read(ReadFrom::Earliest, 1)).await?;
+    if info.begin_sequence > SequenceNumber::FIRST {
+        let first = oldest.first().map(|batch| batch.header.enqueued_at);
+        run.note_expiry(first.or(info.last_enqueued_at).unwrap_or_default());
+    }
+    let mut from = Some(ReadFrom::EnqueuedAfter(Timestamp(
+        since.0.saturating_sub(1),
+    )));
+    while let Some(start) = from {
+        let (batches, next, _) = Box::pin(read(start, PAGE_EVENTS)).await?;
+        from = (next < end && !batches.is_empty()).then_some(ReadFrom::Sequence(next));
+        let add = move |run: &mut ReportRun| {
+            batches
+                .iter()
+                .try_for_each(|batch| run.add_former(batch, end))
+        };
+        ((), run) = step(leadership, run, add).await?;
+    }
+    Ok(run)
+}
+
+async fn step<T: Send + 'static>(
+    leadership: &Leadership,
+    mut run: Box<ReportRun>,
+    work: impl FnOnce(&mut ReportRun) -> Result<T, ReportError> + Send + 'static,
+) -> Result<(T, Box<ReportRun>), Refused> {
+    let started_at = Instant::now();
+    let result = leadership
+        .read(move |_| Ok(work(&mut run).map(|it| (it, run))))
+        .await?;
+    leadership.budget().spend(started_at.elapsed()).await;
+    result.map_err(refusal)
+}
+
+fn refusal(error: ReportError) -> Refused {
+    match error {
+        ReportError::Refused(reason) => Refused::rejected(ErrorCode::ArgumentInvalid, reason),
+        ReportError::Storage(error) => storage_error(error),
+    }
+}

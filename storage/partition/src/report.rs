@@ -1,0 +1,254 @@
+//! Computes a partition's part of a report from its events, in bounded steps. It stores nothing.
+
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Range};
+
+use roost_model::body::{Decoders, decoded_size};
+use roost_model::document::HistorySettings;
+use roost_model::event::EventKind;
+use roost_model::query::Program;
+use roost_model::telemetry::{DeviceReadings, EventQuery, Omission, ReadingQuery, Report};
+use roost_model::twin::TwinSection;
+use roost_model::{
+    ByteSize, DeviceId, Identity, Record, SequenceNumber, StoredBatch, Timestamp, partition_of,
+};
+
+use crate::error::PartitionError;
+use crate::reader::Reader;
+use crate::table::identity::{self, Creation};
+
+/// The maximum number of readings that are held in memory.
+const MAX_READINGS: usize = 5_000_000;
+/// The size of the events that one step reads.
+const STEP_BYTES: usize = 1 << 20;
+/// The number of sensors that one step summarizes.
+const STEP_SENSORS: usize = 16;
+/// The events of up to this many devices are found through the index.
+const MAX_INDEXED_DEVICES: usize = 32;
+/// The number of the index's windows without a match after which a step ends.
+const STEP_MISSES: u64 = 1024;
+
+/// A report in progress.
+#[derive(Debug)]
+pub struct ReportRun {
+    reader: Reader,
+    /// The number of the hub's partitions.
+    partitions: u16,
+    query: ReadingQuery,
+    condition: Option<Program>,
+    decoders: Decoders,
+    needed: Range<Timestamp>,
+    remaining: Range<SequenceNumber>,
+    /// By the id of each device whose message was seen.
+    senders: BTreeMap<Box<[u8]>, Sender>,
+    readings: usize,
+    report: Report,
+}
+
+#[derive(Debug)]
+enum Sender {
+    Selected(Creation, DeviceReadings),
+    Unselected,
+    Deleted,
+}
+
+/// Why a report has no result.
+#[derive(Debug, thiserror::Error)]
+pub enum ReportError {
+    /// The query is invalid, or its result exceeds a limit.
+    #[error("{0}")]
+    Refused(String),
+    #[error(transparent)]
+    Storage(#[from] PartitionError),
+}
+
+impl ReportRun {
+    /// Prepares to read the events that the partition has now. The query's devices must be sorted.
+    ///
+    /// # Errors
+    /// Fails on an invalid query, a database error or a corrupt row.
+    pub fn new(
+        reader: &Reader,
+        partitions: u16,
+        query: ReadingQuery,
+        decoders: Decoders,
+    ) -> Result<Self, ReportError> {
+        let arrivals = query.arrivals();
+        Ok(Self {
+            reader: reader.clone(),
+            partitions,
+            condition: query.compile().map_err(ReportError::Refused)?,
+            decoders,
+            needed: query.needed_times(),
+            remaining: reader.sequence_at_or_after(arrivals.start)?
+                ..reader.sequence_at_or_after(arrivals.end)?,
+            senders: BTreeMap::new(),
+            readings: 0,
+            report: Report::default(),
+            query,
+        })
+    }
+
+    /// Records that events which arrived before a time are gone.
+    pub fn note_expiry(&mut self, until: Timestamp) {
+        self.report.expired_until = self.report.expired_until.max(until);
+    }
+
+    /// Does a bounded amount of work, and returns the report once it is complete. Blocks on the disk.
+    ///
+    /// # Errors
+    /// Fails past a limit, on a database error or on a corrupt row.
+    pub fn step(&mut self) -> Result<Option<Report>, ReportError> {
+        let start = self.remaining.start;
+        if !self.remaining.is_empty() {
+            for (at, record) in self.read_events()? {
+                self.add(at, &record)?;
+            }
+        }
+        let bounds = self.reader.bounds();
+        // Retention may also overtake the scan.
+        if start <= bounds.begin && bounds.begin > SequenceNumber::FIRST {
+            let oldest = self.reader.oldest_enqueued_at()?;
+            self.note_expiry(oldest.unwrap_or(bounds.last_enqueued_at));
+        }
+        if !self.remaining.is_empty() {
+            return Ok(None);
+        }
+        self.remaining = SequenceNumber(u64::MAX)..SequenceNumber(u64::MAX);
+        for _ in 0..STEP_SENSORS {
+            let Some(mut entry) = self.senders.first_entry() else {
+                return Ok(Some(std::mem::take(&mut self.report)));
+            };
+            let has_more = match entry.get_mut() {
+                Sender::Selected(_, readings) => {
+                    readings.summarize_next(&self.query, &mut self.report)
+                }
+                Sender::Unselected | Sender::Deleted => Ok(false),
+            };
+            if !has_more.map_err(ReportError::Refused)? {
+                entry.remove();
+            }
+        }
+        Ok(None)
+    }
+
+    /// Adds those events of a former partition's batch that precede `end`. Call it before the first step.
+    ///
+    /// # Errors
+    /// As [`ReportRun::step`].
+    pub fn add_former(
+        &mut self,
+        batch: &StoredBatch,
+        end: SequenceNumber,
+    ) -> Result<(), ReportError> {
+        for item in batch {
+            let (sequence, record) = item.map_err(|error| PartitionError::row("event", error))?;
+            if sequence < end {
+                self.add(batch.header.enqueued_at, &record)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, at: Timestamp, record: &Record) -> Result<(), ReportError> {
+        if record.kind() != EventKind::Telemetry {
+            return Ok(());
+        }
+        let key = identity::device_part(record.identity_key());
+        let sender = match self.senders.get_mut(key) {
+            Some(sender) => sender,
+            None => {
+                let sender = self.look_up(identity::parse_key(key)?.device)?;
+                self.senders.entry(key.into()).or_insert(sender)
+            }
+        };
+        match sender {
+            Sender::Selected(created, readings) if created.precedes(record.generation(), at) => {
+                let query = (&self.query, &self.needed);
+                self.readings +=
+                    readings.add(query, (at, record), &self.decoders, &mut self.report);
+            }
+            Sender::Selected(..) | Sender::Deleted
+                if self.query.reads(at, record, &self.decoders) =>
+            {
+                let device = || String::from_utf8_lossy(key).into_owned();
+                self.report.omit(Omission::DeletedDevice, 1, device);
+            }
+            _ => {}
+        }
+        if self.readings > MAX_READINGS {
+            return Err(ReportError::Refused(format!(
+                "a report reads at most {MAX_READINGS} readings in each partition: use a shorter range or fewer devices"
+            )));
+        }
+        Ok(())
+    }
+
+    fn look_up(&self, device: DeviceId) -> Result<Sender, PartitionError> {
+        let named = &self.query.devices;
+        let has_moved = partition_of(&device, self.partitions) != self.reader.partition();
+        if has_moved || !named.is_empty() && named.binary_search(&device).is_err() {
+            return Ok(Sender::Unselected);
+        }
+        let mut found = self
+            .reader
+            .map_twins(&[Identity::device(device)], |_, row| match row {
+                Some(row) if self.condition.as_ref().is_none_or(|it| row.matches(it)) => {
+                    let (device, tags) = (
+                        row.identity().device.clone(),
+                        row.twin().section(TwinSection::Tags),
+                    );
+                    Sender::Selected(
+                        row.creation(),
+                        DeviceReadings::new(&self.query, (device, row.creation().at), tags),
+                    )
+                }
+                Some(_) => Sender::Unselected,
+                None => Sender::Deleted,
+            })?;
+        Ok(found.pop().unwrap_or(Sender::Deleted))
+    }
+
+    /// Takes the next events off the remaining range.
+    fn read_events(&mut self) -> Result<Vec<(Timestamp, Record)>, PartitionError> {
+        let (mut events, range) = (Vec::new(), self.remaining.clone());
+        if (1..=MAX_INDEXED_DEVICES).contains(&self.query.devices.len()) {
+            let mut query = EventQuery::of_devices(
+                self.reader.partition(),
+                self.query.devices.clone(),
+                range.end,
+            );
+            (query.sequences, query.newest_first) = (range, false);
+            let max_bytes_per_query = ByteSize::new(STEP_BYTES as u64);
+            let budget = HistorySettings {
+                max_bytes_per_query,
+                ..HistorySettings::default()
+            };
+            let scan =
+                self.reader
+                    .scan_events_within(&query, &budget, STEP_MISSES, |_, at, record| {
+                        events.push((at, record));
+                        ControlFlow::Continue(())
+                    });
+            self.remaining = scan?.remaining;
+            return Ok(events);
+        }
+        let mut bytes = 0;
+        // If nothing is returned, the range has only the numbers that a restore has skipped.
+        self.remaining.start = range.end;
+        for batch in self.reader.events(range.start, usize::MAX, STEP_BYTES)? {
+            for item in &batch {
+                let (sequence, record) =
+                    item.map_err(|error| PartitionError::row("event", error))?;
+                self.remaining.start = sequence;
+                if sequence >= range.end || bytes > 2 * STEP_BYTES {
+                    return Ok(events);
+                }
+                bytes += decoded_size(&record);
+                events.push((batch.header.enqueued_at, record));
+                self.remaining.start = sequence.next();
+            }
+        }
+        Ok(events)
+    }
+}

@@ -1,0 +1,94 @@
+//! Reports across partitions, and after a restore into more of them.
+
+use serde_json::json;
+
+use super::alarm_handling::Site;
+use super::path_in;
+
+/// Midnight before 1 January 2026 in Berlin.
+const NEW_YEAR: u64 = 1_767_222_000;
+const BY_MONTH: &str = "report kwh --aggregate increase,count --by site --step 1month --from 2026-01-01 --to 2026-03-01 --time-zone Europe/Berlin";
+const EXPECTED: &str = "\
+time,site,increase (kWh),count,sensors,resets,complete
+2026-01-01T00:00:00+01:00,,46.5,31,1,0,true
+2026-01-01T00:00:00+01:00,'=north,232.5,155,5,0,true
+2026-02-01T00:00:00+01:00,,42.0,28,1,0,true
+2026-02-01T00:00:00+01:00,'=north,210.0,140,5,0,true
+";
+
+#[tokio::test]
+async fn a_monthly_report_counts_each_reading_once_also_after_a_restore() {
+    let mut site = Site::start("reports").await;
+    let days = (0..=60).map(|day: u32| json!({"ts": NEW_YEAR + u64::from(day) * 86_400, "kwh": 1000.0 + f64::from(day) * 1.5}));
+    let days = Vec::from_iter(days);
+    for number in 0..6 {
+        let meter = site.hub.device(&format!("meter-{number}")).await;
+        if number > 0 {
+            site.run(&format!(
+                r#"twin update meter-{number} --tags {{"site":"=north"}}"#
+            ))
+            .await;
+        }
+        for batch in [&days[30..], &days[..40], &days[..5]] {
+            site.send(&meter, json!({"readings": batch})).await;
+        }
+    }
+    site.run("measurement set kwh --unit kWh").await;
+    assert_eq!(site.run(&format!("{BY_MONTH} --csv")).await, EXPECTED);
+    let sheet = site
+        .run(&format!("{BY_MONTH} --spreadsheet --decimal-comma"))
+        .await;
+    assert!(sheet.contains(";'=north;232,5;"), "{sheet}");
+    let selected = site
+        .json(&format!("{BY_MONTH} --where tags.site='=north'"))
+        .await;
+    assert_eq!(selected["rows"].as_array().unwrap().len(), 2);
+
+    println!("a device's steps and its export agree with the report");
+    let month = "telemetry meter-0 --measurement kwh --from 2026-01-01 --to 2026-02-01 --time-zone Europe/Berlin --csv";
+    assert_eq!(site.run(month).await.lines().count(), 1 + 31);
+    let last = site
+        .run(&format!("{month} --step 1month --aggregate last"))
+        .await;
+    assert!(
+        last.ends_with(",2026-01-01T00:00:00+01:00,1045.0\n"),
+        "{last}"
+    );
+
+    for (options, cause) in [
+        (
+            "--step 1s --from 2026-01-01 --aggregate increase",
+            "at most 100000 rows",
+        ),
+        ("--time-zone Europe/Berln", "Europe/Berln"),
+        ("--from 2026-02-01 --to 2026-01-01", "before"),
+        ("--where tags.site=", "invalid condition"),
+    ] {
+        let error = site
+            .try_run(&format!("report kwh {options}"))
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains(cause), "{error}");
+    }
+
+    let [backup, config] =
+        ["hub.backup", "node-1.toml"].map(|name| path_in(site.hub.folder(), name));
+    site.run(&format!("backup {backup}")).await;
+    site.hub.kill(1);
+    std::fs::remove_dir_all(site.hub.folder().join("node-1")).unwrap();
+    let restore = ["restore", &backup, "--config", &config, "--partitions", "8"];
+    site.hub.operator(1).run_locally(&restore).await.unwrap();
+    site.hub.start_node(1);
+    site.hub.until_ready().await;
+    assert_eq!(site.run(&format!("{BY_MONTH} --csv")).await, EXPECTED);
+
+    println!("a deleted device's readings are left out, with a warning");
+    site.run("device delete meter-0 --yes").await;
+    let report = site.json(BY_MONTH).await;
+    assert_eq!(report["rows"].as_array().unwrap().len(), 2);
+    assert!(
+        report["warnings"].to_string().contains("deleted devices"),
+        "{report}"
+    );
+}
