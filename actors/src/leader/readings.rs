@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use super::{Leadership, ServeAtLeader};
 use crate::ask::{self, NODE_REQUEST_TIMEOUT};
 use crate::wire::error::{Refused, storage_error};
-use crate::wire::events::{EventRange, ReadEvents, ReadFrom};
+use crate::wire::events::{EventRange, ReadEvents, ReadFrom, ReadGaps};
 use crate::wire::fleet::ComputeReport;
 use crate::wire::request::Answer;
 
@@ -53,7 +53,8 @@ async fn compute(leadership: &Leadership, request: ComputeReport) -> Result<Repo
     leadership.barrier().await?;
     let former: FormerPartitions = leadership.context.stored();
     let (count, from) = (leadership.context.partition_count(), query.arrivals().start);
-    let run = leadership.read(move |reader| Ok(ReportRun::new(reader, count, query, decoders)));
+    let hub = (count, first_event(leadership));
+    let run = leadership.read(move |reader| Ok(ReportRun::new(reader, hub, query, decoders)));
     let mut run = Box::new(run.await?.map_err(refusal)?);
     for source in former.sources_of(leadership.partition(), count) {
         run = add_former_events(leadership, source, from, run).await?;
@@ -65,6 +66,16 @@ async fn compute(leadership: &Leadership, request: ComputeReport) -> Result<Repo
             return Ok(report);
         }
     }
+}
+
+fn first_event(leadership: &Leadership) -> SequenceNumber {
+    let context = &leadership.context;
+    let first = context
+        .meta_state()
+        .first_events
+        .get(&context.hub.id())
+        .copied();
+    first.unwrap_or(SequenceNumber::FIRST)
 }
 
 /// Adds the events that stayed in another partition when a restore moved their devices.
@@ -104,7 +115,14 @@ async fn add_former_events(
         Ok::<_, Refused>((batches, page.next, page.info))
     };
     let (oldest, _, info) = Box::pin(read(ReadFrom::Earliest, 1)).await?;
-    if info.begin_sequence > SequenceNumber::FIRST {
+    let gaps = Box::pin(ask::try_leader(
+        context,
+        partition,
+        ReadGaps,
+        NODE_REQUEST_TIMEOUT,
+    ))
+    .await?;
+    if gaps.count_events(first_event(leadership)..info.begin_sequence.min(end)) > 0 {
         let first = oldest.first().map(|batch| batch.header.enqueued_at);
         run.note_expiry(first.or(info.last_enqueued_at).unwrap_or_default());
     }

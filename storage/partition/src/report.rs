@@ -34,6 +34,8 @@ pub struct ReportRun {
     reader: Reader,
     /// The number of the hub's partitions.
     partitions: u16,
+    /// The number of the hub's first event, if that is known.
+    first: SequenceNumber,
     query: ReadingQuery,
     condition: Option<Program>,
     decoders: Decoders,
@@ -69,7 +71,7 @@ impl ReportRun {
     /// Fails on an invalid query, a database error or a corrupt row.
     pub fn new(
         reader: &Reader,
-        partitions: u16,
+        (partitions, first): (u16, SequenceNumber),
         query: ReadingQuery,
         decoders: Decoders,
     ) -> Result<Self, ReportError> {
@@ -77,6 +79,7 @@ impl ReportRun {
         Ok(Self {
             reader: reader.clone(),
             partitions,
+            first,
             condition: query.compile().map_err(ReportError::Refused)?,
             decoders,
             needed: query.needed_times(),
@@ -106,8 +109,14 @@ impl ReportRun {
             }
         }
         let bounds = self.reader.bounds();
-        // Retention may also overtake the scan.
-        if start <= bounds.begin && bounds.begin > SequenceNumber::FIRST {
+        // Retention may also overtake the scan. A restore and an additional hub skip numbers that never had events.
+        if start <= bounds.begin
+            && self
+                .reader
+                .gaps_from_start()?
+                .count_events(self.first..bounds.begin)
+                > 0
+        {
             let oldest = self.reader.oldest_enqueued_at()?;
             self.note_expiry(oldest.unwrap_or(bounds.last_enqueued_at));
         }
