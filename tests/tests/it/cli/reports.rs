@@ -61,7 +61,7 @@ async fn a_monthly_report_counts_each_reading_once_also_after_a_restore() {
             "at most 100000 rows",
         ),
         ("--time-zone Europe/Berln", "Europe/Berln"),
-        ("--from 2026-02-01 --to 2026-01-01", "before"),
+        ("--from 2026-02-01 --to 2026-01-01", "not be after"),
         ("--where tags.site=", "invalid condition"),
     ] {
         let error = site

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use reqwest::Method;
 use roost_harness::{DevCluster, ServiceClient, ServiceRefusal, roost_binary};
+use roost_model::duration;
 use serde_json::{Map, Value, json};
 
 use super::{RELEASES, access, fleet, folder, jobs, sensors};
@@ -200,6 +201,10 @@ pub(super) fn compare(location: &str, recorded: &Value, current: &Value, lost: &
         (recorded, current) if recorded == current => {}
         // Earlier releases showed a job with a later start as queued.
         (recorded, current) if recorded == "queued" && current == "scheduled" => {}
+        // Earlier releases wrote a long duration in years and months.
+        (Value::String(recorded), Value::String(current))
+            if recorded.contains("years")
+                && duration::parse(recorded).is_ok_and(|it| duration::to_text(it) == *current) => {}
         // The former default size counts as unset.
         (recorded, current)
             if location.ends_with("/partition_size") && recorded == "4 GiB" && current == "0 B" => {

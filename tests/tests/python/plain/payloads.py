@@ -99,7 +99,7 @@ def history_reads_named_items_text_and_long_numbers(hub):
         device.publish(f"real/{topic}", payload if isinstance(payload, str) else json.dumps(payload))
     found = latest(hub, "real")
     names = ["senml[n=temp].v", "senml[n=humidity].v", "t", "POWER"]
-    equal([found[f"real/{name}"] for name in names], [12, 45, "nan", "ON"])
+    equal([found[f"real/{name}"] for name in names], [12, 45, None, "ON"])
     equal(point(hub, "real", "real/senml[n=temp].v"), [11, 12, 12, 2])
     equal(point(hub, "real", "real/buffer.readings[*].t"), [-3, 21.5, -3, 2])
     for node in range(len(hub.nodes)):
