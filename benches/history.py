@@ -17,7 +17,7 @@ LAST_100 = f"/devices/{DEVICE}/telemetry"
 SERIES = f"{LAST_100}/series?field=temperature&step=1s&aggregate=avg,count"
 
 
-def call(connection: HTTPSConnection, path: str, authorization: str, body: str | None = None) -> bytes:
+def call(connection: HTTPSConnection, path: str, authorization: str, body: str | bytes | None = None) -> bytes:
     connection.request("GET" if body is None else "POST", path, body, {"Authorization": authorization})
     response = connection.getresponse()
     content = response.read()

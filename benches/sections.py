@@ -77,6 +77,7 @@ SECTIONS = [
         "--readings 200000 --rounds 1 --seconds 3",
     ),
     Section("alarms", "alarms and the fleet's values", 12, script("alarms.py"), "--quick"),
+    Section("reports", "reports", 4, script("reports.py"), "--quick"),
     Section("tokens", "tokens and the IP filter", 1, script("tokens.py"), "--quick"),
     Section("archive", "continuous backup", 3, script("archive.py"), "--quick"),
     Section("standby", "a standby site", 3.5, script("standby.py"), "--quick"),
