@@ -418,6 +418,20 @@ impl Context {
             .map_or(0, |hub| hub.placement.len() as u16)
     }
 
+    /// Adds the numbers before the hub's first event to the gaps of one of its partitions.
+    pub(crate) fn with_initial_gap(
+        &self,
+        mut gaps: roost_partition::Gaps,
+    ) -> roost_partition::Gaps {
+        let first = self.meta_state().first_events.get(&self.hub.id()).copied();
+        gaps.merge(
+            first
+                .map(|first| roost_model::SequenceNumber::FIRST..first)
+                .as_slice(),
+        );
+        gaps
+    }
+
     /// Returns an identity's partition, or `None` before the cluster is formed.
     pub(crate) fn partition_of(&self, identity: &Identity) -> Option<PartitionId> {
         let count = self.partition_count();

@@ -94,16 +94,9 @@ impl HubClient {
     /// Returns the latest ranges of event numbers that were skipped, and those before the hub's first event. Releases
     /// before 0.6 did not record theirs.
     pub async fn recorded_gaps(&self, partition: PartitionId) -> Result<Gaps, HubError> {
-        let mut gaps = self.ask(partition, ReadGaps).await?;
-        if let Some(first) = self
+        Ok(self
             .context
-            .meta_state()
-            .first_events
-            .get(&self.cluster_hub().id())
-        {
-            gaps.merge(std::slice::from_ref(&(SequenceNumber::FIRST..*first)));
-        }
-        Ok(gaps)
+            .with_initial_gap(self.ask(partition, ReadGaps).await?))
     }
 
     /// Runs a transaction, and returns the entity tag of the entries that it wrote.

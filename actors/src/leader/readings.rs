@@ -3,7 +3,7 @@
 use roost_model::document::FormerPartitions;
 use roost_model::telemetry::Report;
 use roost_model::{ErrorCode, PartitionId, SequenceNumber, StoredBatch, Timestamp};
-use roost_partition::{ReportError, ReportRun};
+use roost_partition::{Reader, ReportError, ReportRun};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
@@ -53,7 +53,8 @@ async fn compute(leadership: &Leadership, request: ComputeReport) -> Result<Repo
     leadership.barrier().await?;
     let former: FormerPartitions = leadership.context.stored();
     let (count, from) = (leadership.context.partition_count(), query.arrivals().start);
-    let hub = (count, first_event(leadership));
+    let gaps = leadership.read(Reader::gaps_from_start).await?;
+    let hub = (count, leadership.context.with_initial_gap(gaps));
     let run = leadership.read(move |reader| Ok(ReportRun::new(reader, hub, query, decoders)));
     let mut run = Box::new(run.await?.map_err(refusal)?);
     for source in former.sources_of(leadership.partition(), count) {
@@ -66,16 +67,6 @@ async fn compute(leadership: &Leadership, request: ComputeReport) -> Result<Repo
             return Ok(report);
         }
     }
-}
-
-fn first_event(leadership: &Leadership) -> SequenceNumber {
-    let context = &leadership.context;
-    let first = context
-        .meta_state()
-        .first_events
-        .get(&context.hub.id())
-        .copied();
-    first.unwrap_or(SequenceNumber::FIRST)
 }
 
 /// Adds the events that stayed in another partition when a restore moved their devices.
@@ -122,7 +113,10 @@ async fn add_former_events(
         NODE_REQUEST_TIMEOUT,
     ))
     .await?;
-    if gaps.count_events(first_event(leadership)..info.begin_sequence.min(end)) > 0 {
+    if context
+        .with_initial_gap(gaps)
+        .has_events_before(info.begin_sequence.min(end))
+    {
         let first = oldest.first().map(|batch| batch.header.enqueued_at);
         run.note_expiry(first.or(info.last_enqueued_at).unwrap_or_default());
     }

@@ -43,7 +43,7 @@ pub impl HubClient {
     /// # Errors
     /// 400004 if it does not exist.
     fn measurement(&self, name: &str) -> Result<Measurement, HubError> {
-        find_measurement(&self.measurements()?, name)
+        find_measurement(&self.context.definitions().measurements, name)
             .cloned()
             .map_err(invalid)
     }
@@ -148,8 +148,12 @@ pub impl HubClient {
     ) -> Result<(), HubError> {
         self.require_level(Level::V0_8, "decoders")?;
         // A new decoder can take messages from another one, or from their content type.
+        let (stored, _) = self.document::<AlarmRules>("")?.unzip();
+        let stored = stored.unwrap_or_default();
+        let is_guarded =
+            !consent.force && body_readers(&stored, &self.routing().document).is_some();
         let takes_over = match decoder {
-            Some(new) if !consent.force && !self.decoders()?.contains_key(name) => {
+            Some(new) if is_guarded && !stored.decoders.contains_key(name) => {
                 self.preview_decoder(new).await?.changed > 0
             }
             _ => false,

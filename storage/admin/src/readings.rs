@@ -48,8 +48,8 @@ pub struct ReportRow {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub resets: Option<u32>,
-    /// False if the step has not ended, is cut by the range or has expired events. With `increase`, also if a counter
-    /// was reset, or lacks a reading before or after the step.
+    /// False if the step has not ended, is cut by the range, or has expired events, bad times or readings of deleted
+    /// devices. With `increase`, also if a counter was reset, has jumped, or lacks a reading before or after the step.
     pub complete: bool,
 }
 
@@ -111,10 +111,14 @@ pub struct Reading {
     pub sensor: Option<String>,
     /// The reading's own time, or else that of its arrival. With `step`, the start of the step, in its zone.
     pub time: String,
-    /// The time by the sensor's clock. A reading on an earlier page with the same sensor and `ownTime` repeats this one.
+    /// The time by the sensor's clock. Readings with the same sensor and `ownTime` repeat each other.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub own_time: Option<String>,
+    /// With `ownTime`: the position of its source. Of repeats, the lowest counts, and then the one on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub source: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub value: Option<f64>,

@@ -25,8 +25,7 @@ pub use measurement::{
 pub(crate) use measurement::{Envelope, plausible_time};
 pub use query::{EventQuery, ScanSummary};
 pub use report::{
-    Aggregate, DeviceReadings, GroupKey, Omission, ReadingQuery, Report, ReportRow, StepLength,
-    Steps,
+    Aggregate, Caveat, DeviceReadings, GroupKey, ReadingQuery, Report, ReportRow, StepLength, Steps,
 };
 pub use series::{Aggregates, Series};
 pub use series::{ExactIntegers, ExactSeries};

@@ -3,26 +3,33 @@
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
+use roost_model::alarm::MessageReader;
 use roost_model::body::{Decoders, decoded_size};
 use roost_model::document::HistorySettings;
 use roost_model::event::EventKind;
 use roost_model::query::Program;
-use roost_model::telemetry::{DeviceReadings, EventQuery, Omission, ReadingQuery, Report};
+use roost_model::telemetry::{DeviceReadings, EventQuery, ReadingQuery, Report};
 use roost_model::twin::TwinSection;
 use roost_model::{
     ByteSize, DeviceId, Identity, Record, SequenceNumber, StoredBatch, Timestamp, partition_of,
 };
 
 use crate::error::PartitionError;
+use crate::query::TwinRow;
 use crate::reader::Reader;
+use crate::table::gaps::Gaps;
 use crate::table::identity::{self, Creation};
 
 /// The maximum number of readings that are held in memory.
 const MAX_READINGS: usize = 5_000_000;
 /// The size of the events that one step reads.
 const STEP_BYTES: usize = 1 << 20;
-/// The number of sensors that one step summarizes.
+/// The number of sensors that one step summarizes, or of silent devices that it looks up.
 const STEP_SENSORS: usize = 16;
+/// The number of devices that one step checks for silence.
+const STEP_DEVICES: usize = 4096;
+/// The maximum number of a silent device's last messages in which a counter is looked for.
+const SILENT_MESSAGES: u64 = 32;
 /// The events of up to this many devices are found through the index.
 const MAX_INDEXED_DEVICES: usize = 32;
 /// The number of the index's windows without a match after which a step ends.
@@ -34,15 +41,16 @@ pub struct ReportRun {
     reader: Reader,
     /// The number of the hub's partitions.
     partitions: u16,
-    /// The number of the hub's first event, if that is known.
-    first: SequenceNumber,
+    gaps: Gaps,
     query: ReadingQuery,
     condition: Option<Program>,
-    decoders: Decoders,
+    messages: MessageReader,
     needed: Range<Timestamp>,
     remaining: Range<SequenceNumber>,
     /// By the id of each device whose message was seen.
     senders: BTreeMap<Box<[u8]>, Sender>,
+    /// Devices that may have counters although they have sent nothing, and where the registry has more of them.
+    silent: (Vec<DeviceId>, Option<Vec<u8>>),
     readings: usize,
     report: Report,
 }
@@ -71,7 +79,7 @@ impl ReportRun {
     /// Fails on an invalid query, a database error or a corrupt row.
     pub fn new(
         reader: &Reader,
-        (partitions, first): (u16, SequenceNumber),
+        (partitions, gaps): (u16, Gaps),
         query: ReadingQuery,
         decoders: Decoders,
     ) -> Result<Self, ReportError> {
@@ -79,13 +87,21 @@ impl ReportRun {
         Ok(Self {
             reader: reader.clone(),
             partitions,
-            first,
+            gaps,
             condition: query.compile().map_err(ReportError::Refused)?,
-            decoders,
+            messages: MessageReader::of_measurement(&query.measurement, decoders),
             needed: query.needed_times(),
             remaining: reader.sequence_at_or_after(arrivals.start)?
                 ..reader.sequence_at_or_after(arrivals.end)?,
             senders: BTreeMap::new(),
+            silent: if query.has_increase {
+                (
+                    query.devices.clone(),
+                    query.devices.is_empty().then(Vec::new),
+                )
+            } else {
+                Default::default()
+            },
             readings: 0,
             report: Report::default(),
             query,
@@ -109,14 +125,8 @@ impl ReportRun {
             }
         }
         let bounds = self.reader.bounds();
-        // Retention may also overtake the scan. A restore and an additional hub skip numbers that never had events.
-        if start <= bounds.begin
-            && self
-                .reader
-                .gaps_from_start()?
-                .count_events(self.first..bounds.begin)
-                > 0
-        {
+        // Retention may also overtake the scan.
+        if start <= bounds.begin && self.gaps.has_events_before(bounds.begin) {
             let oldest = self.reader.oldest_enqueued_at()?;
             self.note_expiry(oldest.unwrap_or(bounds.last_enqueued_at));
         }
@@ -124,6 +134,9 @@ impl ReportRun {
             return Ok(None);
         }
         self.remaining = SequenceNumber(u64::MAX)..SequenceNumber(u64::MAX);
+        if self.find_silent_counters()? {
+            return Ok(None);
+        }
         for _ in 0..STEP_SENSORS {
             let Some(mut entry) = self.senders.first_entry() else {
                 return Ok(Some(std::mem::take(&mut self.report)));
@@ -171,25 +184,75 @@ impl ReportRun {
                 self.senders.entry(key.into()).or_insert(sender)
             }
         };
+        if matches!(sender, Sender::Unselected) {
+            return Ok(());
+        }
+        let message = self.messages.read(record, at);
+        let found = message.measure(&self.query.measurement);
         match sender {
             Sender::Selected(created, readings) if created.precedes(record.generation(), at) => {
-                let query = (&self.query, &self.needed);
-                self.readings +=
-                    readings.add(query, (at, record), &self.decoders, &mut self.report);
+                self.readings += readings.add((&self.query, &self.needed), found, &mut self.report);
             }
-            Sender::Selected(..) | Sender::Deleted
-                if self.query.reads(at, record, &self.decoders) =>
-            {
+            _ => {
                 let device = || String::from_utf8_lossy(key).into_owned();
-                self.report.omit(Omission::DeletedDevice, 1, device);
+                self.report
+                    .note_deleted(&self.query, device, &found.unwrap_or_default());
             }
-            _ => {}
         }
         if self.readings > MAX_READINGS {
             return Err(ReportError::Refused(format!(
                 "a report reads at most {MAX_READINGS} readings in each partition: use a shorter range or fewer devices"
             )));
         }
+        Ok(())
+    }
+
+    /// Reads the last messages of some devices that the scan has not seen, so that a counter which has stopped sending
+    /// is not left out in silence. Returns `false` if there are no more.
+    fn find_silent_counters(&mut self) -> Result<bool, PartitionError> {
+        let (devices, cursor) = &mut self.silent;
+        if devices.is_empty() {
+            let Some(after) = cursor else {
+                return Ok(false);
+            };
+            let oldest = self.reader.oldest_enqueued_at()?.unwrap_or(Timestamp::MAX);
+            self.silent = self.reader.scan_twins(after, STEP_DEVICES, |row| {
+                let device = &row.identity().device;
+                let is_silent = !row.identity().is_module()
+                    && !self.senders.contains_key(identity::device_key(device))
+                    && row.last_message_at() >= oldest
+                    && !self.query.clip(row.in_service()).is_empty();
+                is_silent.then(|| device.clone())
+            })?;
+            return Ok(true);
+        }
+        for device in devices.split_off(devices.len().saturating_sub(STEP_SENSORS)) {
+            if !self.senders.contains_key(identity::device_key(&device)) {
+                self.add_last_messages(&device)?;
+            }
+        }
+        Ok(true)
+    }
+
+    fn add_last_messages(&mut self, device: &DeviceId) -> Result<(), PartitionError> {
+        let Sender::Selected(created, mut readings) = self.look_up(device.clone())? else {
+            return Ok(());
+        };
+        let count = self.reader.recent_depth().min(SILENT_MESSAGES) as usize;
+        for (at, record) in self.reader.recent_messages(device, count)? {
+            if created.precedes(record.generation(), at) {
+                let found = self
+                    .messages
+                    .read(&record, at)
+                    .measure(&self.query.measurement)
+                    .unwrap_or_default();
+                readings.add((&self.query, &self.needed), Ok(found), &mut self.report);
+            }
+        }
+        self.senders.insert(
+            identity::device_key(device).into(),
+            Sender::Selected(created, readings),
+        );
         Ok(())
     }
 
@@ -201,21 +264,24 @@ impl ReportRun {
         }
         let mut found = self
             .reader
-            .map_twins(&[Identity::device(device)], |_, row| match row {
-                Some(row) if self.condition.as_ref().is_none_or(|it| row.matches(it)) => {
-                    let (device, tags) = (
-                        row.identity().device.clone(),
-                        row.twin().section(TwinSection::Tags),
-                    );
-                    Sender::Selected(
-                        row.creation(),
-                        DeviceReadings::new(&self.query, (device, row.creation().at), tags),
-                    )
-                }
-                Some(_) => Sender::Unselected,
-                None => Sender::Deleted,
+            .map_twins(&[Identity::device(device)], |_, row| {
+                Some(self.select(row?))
             })?;
-        Ok(found.pop().unwrap_or(Sender::Deleted))
+        Ok(found.pop().flatten().unwrap_or(Sender::Deleted))
+    }
+
+    fn select(&self, row: &TwinRow<'_>) -> Sender {
+        if self.condition.as_ref().is_some_and(|it| !row.matches(it)) {
+            return Sender::Unselected;
+        }
+        let (device, tags) = (
+            row.identity().device.clone(),
+            row.twin().section(TwinSection::Tags),
+        );
+        Sender::Selected(
+            row.creation(),
+            DeviceReadings::new(&self.query, device, row.in_service(), tags),
+        )
     }
 
     /// Takes the next events off the remaining range.

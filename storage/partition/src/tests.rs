@@ -34,6 +34,7 @@ mod registry;
 mod registry_view;
 mod renewal;
 mod repartition;
+mod reports;
 mod retention;
 mod route_workers;
 mod routes;

@@ -148,6 +148,11 @@ class RoutedReadings(unittest.TestCase):
         self.send("resent", as_json(DAY[:60]), as_json(DAY[:48]), as_json(DAY), as_json(DAY))
         self.assert_stored("resent", DAY)
 
+    def test_a_resent_batch_adds_nothing_although_its_clock_is_ahead(self):
+        ahead = [(int(time.time()) + 7200 + 60 * number, number) for number in range(3)]
+        self.send("ahead", as_json(ahead[:2]), as_json(ahead))
+        self.assert_stored("ahead", ahead)
+
     def test_postgresql_keeps_the_first_value_of_a_time_and_influxdb_the_last(self):
         self.send("corrected", as_json([(MIDNIGHT, 1)]), as_json([(MIDNIGHT, 2)]))
         self.assertEqual((self.rows("corrected"), self.points("corrected")), ([(MIDNIGHT, 1)], [(MIDNIGHT, 2)]))

@@ -171,7 +171,7 @@ pub(super) fn of_reading(
 ) -> Fault {
     let kind = match cause {
         InvalidReading::Null | InvalidReading::Undefined => FaultKind::MissingValue,
-        InvalidReading::NotANumber(_) => FaultKind::WrongType,
+        InvalidReading::NotANumber(_) | InvalidReading::Nested => FaultKind::WrongType,
         InvalidReading::OutOfRange(_) => FaultKind::OutOfRange,
         InvalidReading::Conflict(_) if level >= Level::V0_8 => FaultKind::Conflict,
         InvalidReading::NoSensor | InvalidReading::Conflict(_) => FaultKind::BadSensor,

@@ -25,7 +25,7 @@ const MAX_PATH_BYTES: usize = 512;
 /// A message of this size cannot have too many values for [`Fields`].
 const MAX_SMALL_BYTES: usize = 8 << 10;
 
-/// Reads each message once for all rules, and no more of it than they need.
+/// Reads each message once for all rules, or for a report, and no more of it than they need.
 #[derive(Debug)]
 pub struct MessageReader {
     /// `None` unless the rules read the body, and only through members of an object.
@@ -62,6 +62,10 @@ struct Measured {
 }
 
 impl MessageReader {
+    pub fn of_measurement(measurement: &Measurement, decoders: Decoders) -> Self {
+        Self::of_inputs(std::iter::empty(), &[measurement], decoders)
+    }
+
     pub(super) fn of_inputs<'i>(
         inputs: impl Iterator<Item = &'i Input>,
         measurements: &[&'i Measurement],
@@ -158,9 +162,12 @@ impl<'a> Reading<'a> {
     ) -> &[SensorReading] {
         let mut list = &self.measured;
         loop {
-            let (known, readings) = list
-                .first
-                .get_or_init(|| (Arc::clone(name), self.extract(measurement)));
+            let (known, readings) = list.first.get_or_init(|| {
+                (
+                    Arc::clone(name),
+                    self.measure(measurement).unwrap_or_default(),
+                )
+            });
             if known == name {
                 return readings;
             }
@@ -168,18 +175,22 @@ impl<'a> Reading<'a> {
         }
     }
 
-    fn extract(&self, measurement: &Measurement) -> Vec<SensorReading> {
-        let members = self.members.filter(|_| self.is_simple);
-        let whole = || self.fields().map(Fields::body);
-        match members.or_else(|| measurement.may_read(&self.payload).then(whole)?) {
-            Some(body) => measurement.read(&Envelope::new(
-                self.record,
-                self.payload,
-                body,
-                self.enqueued_at,
-            )),
-            None => Vec::new(),
-        }
+    /// Returns the readings of one of the measurements that the reader was made for.
+    ///
+    /// # Errors
+    /// Fails if a source matches the message's topic, and its body cannot be read.
+    pub fn measure(&self, measurement: &Measurement) -> Result<Vec<SensorReading>, &Unreadable> {
+        let body = match self.members {
+            Some(members) if self.is_simple => members,
+            _ if measurement.may_read(&self.payload) => self.decoded().as_ref()?.body(),
+            _ => return Ok(Vec::new()),
+        };
+        Ok(measurement.read(&Envelope::new(
+            self.record,
+            self.payload,
+            body,
+            self.enqueued_at,
+        )))
     }
 
     /// Returns the name that a field has for the sender.

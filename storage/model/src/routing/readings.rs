@@ -7,7 +7,7 @@ use super::message::{Message, RoutedMessage};
 use super::routed_reading::RoutedReading;
 use crate::body::{MAX_VALUES, Payload};
 use crate::event::{EventKind, Record};
-use crate::telemetry::{Definitions, Envelope, Fields};
+use crate::telemetry::{Definitions, Envelope, Fields, MAX_SENSOR_LEAD};
 
 impl RoutedMessage {
     /// Returns the message with the readings of these measurements in its `record`, or `None` if it has none.
@@ -35,7 +35,10 @@ impl RoutedMessage {
                 for reading in measurement.read(&message) {
                     let Ok(value) = reading.value else { continue };
                     let mut ordinal = 0;
-                    if !reading.clock.is_own() || reading.time != reading.own_time {
+                    // A time that is moved back differs for each repeat, so a working clock counts even if it is ahead.
+                    let mut time = reading.own_time;
+                    if !reading.clock.is_own() || time.since(self.enqueued_at) > MAX_SENSOR_LEAD {
+                        time = reading.time;
                         let count = counts.entry(reading.sensor.clone()).or_default();
                         *count += 1;
                         ordinal = self
@@ -48,7 +51,7 @@ impl RoutedMessage {
                     readings.push(RoutedReading {
                         measurement,
                         sensor: reading.sensor,
-                        time: reading.time,
+                        time,
                         value,
                         unit,
                         ordinal,

@@ -10,6 +10,7 @@
 mod increase;
 mod query;
 mod readings;
+mod sensor;
 mod steps;
 mod summary;
 
@@ -22,6 +23,7 @@ pub use self::readings::DeviceReadings;
 pub use self::steps::{StepLength, Steps};
 pub use self::summary::Aggregate;
 use self::summary::Summary;
+use crate::telemetry::SensorReading;
 use crate::time::Timestamp;
 
 /// The result of a [`ReadingQuery`] for some devices.
@@ -32,22 +34,24 @@ pub struct Report {
     /// The number of steps in all groups.
     rows: usize,
     /// The count of each kind, and a device with its cause.
-    omissions: BTreeMap<Omission, (u64, String)>,
+    caveats: BTreeMap<Caveat, (u64, String)>,
+    /// The times of the first and the last reading of deleted devices, whose groups are unknown.
+    deleted: Option<(Timestamp, Timestamp)>,
     /// Retention has deleted events that arrived before this.
     pub expired_until: Timestamp,
 }
 
-#[derive(Debug, Clone, Encode, Decode)]
+#[derive(Debug, Clone, Default, Encode, Decode)]
 struct Group {
     /// By the start of each step.
     steps: BTreeMap<Timestamp, Summary>,
-    /// The latest of its sensors' first readings, and the earliest of their last ones.
-    covered: (Timestamp, Timestamp),
+    /// When a counter was in service, but has no reading before or after: the latest end, by the start of the first step.
+    gaps: BTreeMap<Timestamp, Timestamp>,
 }
 
 /// What a report leaves out, or may have counted wrongly. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub enum Omission {
+pub enum Caveat {
     UnreadableMessage,
     InvalidReading,
     /// A repeat with another value.
@@ -55,7 +59,7 @@ pub enum Omission {
     /// A counter's reading that the next one undoes.
     Outlier,
     DeletedDevice,
-    /// A counter's only readings are later than the range, although its device is older.
+    /// A counter has no reading in the range, and lacks one before or after it.
     SilentCounter,
     Jump,
     BadTime,
@@ -80,8 +84,12 @@ impl Report {
     /// Names the limit if there are too many rows.
     pub fn merge(&mut self, other: Self) -> Result<(), String> {
         self.expired_until = self.expired_until.max(other.expired_until);
-        for (kind, (count, example)) in other.omissions {
-            self.omit(kind, count, || example);
+        other
+            .deleted
+            .into_iter()
+            .for_each(|times| self.add_deleted(times));
+        for (kind, (count, example)) in other.caveats {
+            self.note(kind, count, || example);
         }
         other
             .groups
@@ -92,47 +100,51 @@ impl Report {
     /// Returns the rows, ordered by time and group.
     pub fn rows(&self, query: &ReadingQuery, now: Timestamp) -> Vec<ReportRow<'_>> {
         let known = query.times.start.max(self.expired_until)..=query.times.end.min(now);
+        let deleted = self
+            .deleted
+            .filter(|_| !query.by.contains(&GroupKey::Device));
         let mut rows = Vec::with_capacity(self.rows);
         for (key, group) in &self.groups {
-            rows.extend(group.steps.iter().map(|(time, summary)| {
+            let (mut gaps, mut gap_end) = (group.gaps.iter().peekable(), Timestamp::NEVER);
+            for (time, summary) in &group.steps {
+                while let Some((_, end)) = gaps.next_if(|(start, _)| *start <= time) {
+                    gap_end = gap_end.max(*end);
+                }
                 let step = query.step_at(*time);
-                let (first, last) = group.covered;
-                let is_covered = first <= step.start
-                    && step.end <= last
-                    && !summary.is_doubtful
-                    && summary.increase >= 0.0;
-                ReportRow {
+                rows.push(ReportRow {
                     time: *time,
                     group: key,
                     is_complete: known.contains(&step.start)
                         && known.contains(&step.end)
-                        && (is_covered || !query.has_increase),
+                        && gap_end <= step.start
+                        && deleted
+                            .is_none_or(|(first, last)| last < step.start || step.end <= first)
+                        && !summary.is_doubtful
+                        && summary.increase >= 0.0,
                     summary,
-                }
-            }));
+                });
+            }
         }
         rows.sort_by_key(|row| row.time);
         rows
     }
 
-    pub fn count(&self, kind: Omission) -> u64 {
-        self.omissions.get(&kind).map_or(0, |(count, _)| *count)
+    pub fn count(&self, kind: Caveat) -> u64 {
+        self.caveats.get(&kind).map_or(0, |(count, _)| *count)
     }
 
-    /// Says what the rows lack.
+    /// Says what the rows lack, or may have counted wrongly.
     pub fn warnings(&self, query: &ReadingQuery) -> Vec<String> {
-        let mut warnings = Vec::from_iter(self.omissions.iter().map(|(kind, (count, example))| {
+        let mut warnings = Vec::from_iter(self.caveats.iter().map(|(kind, (count, example))| {
             let what = match kind {
-                Omission::UnreadableMessage => "unreadable messages are left out",
-                Omission::InvalidReading => "invalid readings are left out",
-                Omission::Conflict => "conflicting readings are left out",
-                Omission::Outlier => "readings of a counter that the next one undoes are left out",
-                Omission::DeletedDevice => "messages of deleted devices are left out",
-                Omission::SilentCounter => {
-                    "counters without a reading in or near the range are left out"
-                }
-                Omission::Jump => "changes of a counter by over 100 times any other are included",
-                Omission::BadTime => "readings may be in the wrong step, or count twice",
+                Caveat::UnreadableMessage => "unreadable messages are left out",
+                Caveat::InvalidReading => "invalid readings are left out",
+                Caveat::Conflict => "conflicting readings are left out",
+                Caveat::Outlier => "readings of a counter that the next one undoes are left out",
+                Caveat::DeletedDevice => "messages of deleted devices are left out",
+                Caveat::SilentCounter => "counters without a reading in the range are left out",
+                Caveat::Jump => "changes of a counter by over 100 times any other are included",
+                Caveat::BadTime => "readings may be in the wrong step, or count twice",
             };
             format!("{what}: {count}, such as one of {example}")
         }));
@@ -156,32 +168,57 @@ impl Report {
         warnings
     }
 
-    /// Counts what is left out. `example` names a device, and possibly a cause.
-    pub fn omit(&mut self, kind: Omission, count: u64, example: impl FnOnce() -> String) {
+    /// Leaves out the readings in a message of a deleted device.
+    pub fn note_deleted(
+        &mut self,
+        query: &ReadingQuery,
+        device: impl FnOnce() -> String,
+        readings: &[SensorReading],
+    ) {
+        let mut times = readings
+            .iter()
+            .map(|it| it.time)
+            .filter(|it| query.times.contains(it));
+        if let Some(first) = times.next() {
+            self.note(Caveat::DeletedDevice, 1, device);
+            self.add_deleted((first, times.next_back().unwrap_or(first)));
+        }
+    }
+
+    fn add_deleted(&mut self, (first, last): (Timestamp, Timestamp)) {
+        let all = self.deleted.get_or_insert((first, last));
+        *all = (all.0.min(first), all.1.max(last));
+    }
+
+    /// Counts a caveat. `example` names a device, and possibly a cause.
+    fn note(&mut self, kind: Caveat, count: u64, example: impl FnOnce() -> String) {
         if count > 0 {
-            self.omissions
-                .entry(kind)
-                .or_insert_with(|| (0, example()))
-                .0 += count;
+            self.caveats.entry(kind).or_insert_with(|| (0, example())).0 += count;
         }
     }
 
     fn add(&mut self, key: Vec<Option<String>>, other: Group) -> Result<(), String> {
-        let covered = other.covered;
-        let group = self.groups.entry(key).or_insert(Group {
-            steps: BTreeMap::new(),
-            covered,
-        });
-        group.covered = (
-            group.covered.0.max(covered.0),
-            group.covered.1.min(covered.1),
-        );
+        if other.steps.is_empty() && other.gaps.is_empty() {
+            return Ok(());
+        }
+        let group = self.groups.entry(key).or_default();
+        other
+            .gaps
+            .into_iter()
+            .for_each(|(step, end)| group.add_gap(step, end));
         self.rows -= group.steps.len();
         for (time, summary) in other.steps {
             group.steps.entry(time).or_default().merge(&summary);
         }
         self.rows += group.steps.len();
         check_rows(self.rows.max(self.groups.len()))
+    }
+}
+
+impl Group {
+    fn add_gap(&mut self, step: Timestamp, end: Timestamp) {
+        let latest = self.gaps.entry(step).or_default();
+        *latest = end.max(*latest);
     }
 }
 

@@ -59,6 +59,12 @@ impl TwinRow<'_> {
         }
     }
 
+    /// Returns the time from the identity's creation until it was disabled.
+    pub(crate) fn in_service(&self) -> std::ops::Range<Timestamp> {
+        let disabled = self.row.facts().filter(|_| !self.is_enabled());
+        self.created_at()..disabled.map_or(Timestamp::MAX, |facts| facts.record.status_updated_at)
+    }
+
     /// Returns whether the identity is connected, and when that last changed.
     pub fn connection(&self) -> (bool, Timestamp) {
         self.row.facts().map_or((false, Timestamp::NEVER), |facts| {

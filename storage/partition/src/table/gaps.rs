@@ -43,6 +43,11 @@ impl Gaps {
         length(range.start, range.end).saturating_sub(overlaps.sum())
     }
 
+    /// Returns whether any number before `end` has had an event.
+    pub fn has_events_before(&self, end: SequenceNumber) -> bool {
+        self.count_events(SequenceNumber::FIRST..end) > 0
+    }
+
     /// Returns the number that lies `count` events before `end`, or 0 if there is none.
     pub fn rewind(&self, end: SequenceNumber, count: u64) -> SequenceNumber {
         let mut start = end.get().saturating_sub(count);

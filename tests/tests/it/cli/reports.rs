@@ -87,6 +87,7 @@ async fn a_monthly_report_counts_each_reading_once_also_after_a_restore() {
     site.run("device delete meter-0 --yes").await;
     let report = site.json(BY_MONTH).await;
     assert_eq!(report["rows"].as_array().unwrap().len(), 2);
+    assert_eq!(report["rows"][0]["complete"], false);
     assert!(
         report["warnings"].to_string().contains("deleted devices"),
         "{report}"

@@ -5,7 +5,7 @@ use roost_admin::decoder::{Decoder, DecoderPreview};
 use roost_model::{ErrorCode, body};
 use roost_service::prelude::*;
 
-use super::measurement::{consent, precondition};
+use super::measurement::{consent, name_in_path, precondition};
 use crate::audit::Record;
 use crate::call::Call;
 use crate::error::ApiError;
@@ -61,12 +61,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         (status = 409, description = "The change needs `force`"), (status = 412), (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let document: Decoder = call.json().await?;
-    let name = call.params.get("name");
-    if document.name.as_ref().is_some_and(|given| given != name) {
-        return Err(ApiError::invalid(
-            "name differs from the name in the path: omit it",
-        ));
-    }
+    let name = name_in_path(&call, document.name.as_deref())?;
     let details = Decoder {
         descriptors: None,
         ..document.clone()
@@ -76,8 +71,10 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
         Record::set_details(&call.request, "dry run");
         return respond::document(&Box::pin(preview(&call, &decoder)).await?);
     }
-    let details = serde_json::to_string(&details).map_err(ApiError::internal)?;
-    Record::set_details(&call.request, &format!("{details:.2048}"));
+    Record::set_details(
+        &call.request,
+        &serde_json::to_string(&details).map_err(ApiError::internal)?,
+    );
     Box::pin(set(&call, Some(&decoder))).await?;
     tagged(name, decoder)
 }

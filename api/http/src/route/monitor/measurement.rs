@@ -68,17 +68,14 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
         return Err(ApiError::invalid("like needs dryRun=true"));
     }
     let document: Measurement = call.json().await?;
-    let name = call.params.get("name");
-    if document.name.as_ref().is_some_and(|given| given != name) {
-        return Err(ApiError::invalid(
-            "name differs from the name in the path: omit it",
-        ));
-    }
+    let name = name_in_path(&call, document.name.as_deref())?;
     if is_dry_run {
         return Box::pin(preview(&call, name, document.into())).await;
     }
-    let details = serde_json::to_string(&document).map_err(ApiError::internal)?;
-    Record::set_details(&call.request, &format!("{details:.2048}"));
+    Record::set_details(
+        &call.request,
+        &serde_json::to_string(&document).map_err(ApiError::internal)?,
+    );
     let measurement = document.into();
     let saving =
         call.hub()
@@ -166,6 +163,17 @@ async fn preview(call: &Call, name: &str, measurement: telemetry::Measurement) -
         .until_revoked(call.hub().preview_measurement(&query))
         .await??;
     respond::document(&offload::always(move || Ok(MeasurementPreview::new(found, &query))).await?)
+}
+
+/// Returns the name in the path, which the document may repeat.
+pub(super) fn name_in_path<'c>(call: &'c Call, given: Option<&str>) -> Result<&'c str, ApiError> {
+    let name = call.params.get("name");
+    if given.is_some_and(|it| it != name) {
+        return Err(ApiError::invalid(
+            "name differs from the name in the path: omit it",
+        ));
+    }
+    Ok(name)
 }
 
 pub(super) fn consent(call: &Call) -> Result<Consent, ApiError> {

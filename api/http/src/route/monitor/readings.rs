@@ -5,10 +5,10 @@ use actix_web::http::header::CONTENT_TYPE;
 use roost_admin::non_empty;
 use roost_admin::readings::{Aggregates, Reading, ReadingPage};
 use roost_model::telemetry::{
-    Aggregate, EventQuery, GroupKey, Omission, ReadingHistory, ReadingQuery, spreadsheet_file,
+    Aggregate, Caveat, EventQuery, GroupKey, ReadingHistory, ReadingQuery, spreadsheet_file,
 };
 use roost_model::time::Zone;
-use roost_model::{Generation, Level, Timestamp};
+use roost_model::{Generation, Level};
 use roost_service::prelude::*;
 
 use super::device_telemetry::{CURSOR_HEADER, IGNORED_HEADER, parameters};
@@ -120,7 +120,7 @@ async fn read_steps(
             });
         Ok(ReadingPage {
             readings: rows.collect(),
-            invalid: report.count(Omission::InvalidReading) + report.count(Omission::Conflict),
+            invalid: report.count(Caveat::InvalidReading) + report.count(Caveat::Conflict),
             warnings: report.warnings(&query),
             ..ReadingPage::default()
         })
@@ -154,10 +154,11 @@ async fn read_page(call: &Call, selection: ReadingQuery) -> Result<ReadingPage, 
         let (found, scan) = call.hub().history_readings(query, empty).await?;
         let entries = found
             .entries()
-            .map(|(time, sensor, own_time, stats)| Reading {
+            .map(|(time, sensor, origin, stats)| Reading {
                 sensor: non_empty(sensor),
                 time: time.to_iso(),
-                own_time: own_time.map(Timestamp::to_iso),
+                own_time: origin.map(|(time, _)| time.to_iso()),
+                source: origin.map(|(_, source)| source),
                 value: step.is_none().then_some(stats.min),
                 values: step.map(|_| stats.into()).unwrap_or_default(),
                 ..Reading::default()

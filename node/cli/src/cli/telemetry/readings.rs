@@ -135,7 +135,8 @@ impl TelemetryArgs {
             return Ok(merge_steps(readings));
         }
         readings.reverse();
-        // In the order of arrival, so that the first of a repeated reading stays.
+        // Of a repeated reading, the first to arrive of the first source stays.
+        readings.sort_by_key(|it| it.source);
         let mut seen = BTreeSet::new();
         readings.retain(|it| {
             it.own_time

@@ -38,6 +38,8 @@ pub enum InvalidReading {
     Null,
     /// Has the start of the value, in JSON.
     NotANumber(String),
+    /// An array or object, in a message of which no other source reads anything.
+    Nested,
     OutOfRange(f64),
     /// The sensor's name is missing or too long.
     NoSensor,
@@ -120,8 +122,8 @@ impl Measurement {
             let Some(captures) = source.match_topic(&message.payload) else {
                 continue;
             };
-            let [path, sensor, time] = [&source.path, &source.sensor, &source.time]
-                .map(|path| with_device(path, message.payload.device));
+            let own = |path| with_device(path, message.payload.device);
+            let (path, sensor, time) = (own(&source.path), own(&source.sensor), own(&source.time));
             let is_last = index + 1 == self.sources.len();
             select(&Place::of_body(&message.body), &path, &mut |place| {
                 let (address, operands) =
@@ -134,7 +136,9 @@ impl Measurement {
                 }
                 let Some(sensor) = source.sensor_name(&message.payload, &captures, place, &sensor)
                 else {
-                    unnamed.entry(address).or_insert(index);
+                    if !place.is_nested() {
+                        unnamed.entry(address).or_insert(index);
+                    }
                     return;
                 };
                 unnamed.remove(&address);
@@ -176,6 +180,9 @@ impl Measurement {
     }
 
     fn value(&self, source: &Source, operands: &Operands<'_>) -> Result<f64, InvalidReading> {
+        if operands.1.is_nested() {
+            return Err(InvalidReading::Nested);
+        }
         let computed = source
             .value
             .get()
@@ -199,6 +206,7 @@ impl Measurement {
         match cause {
             InvalidReading::Null => "is null".to_owned(),
             InvalidReading::NotANumber(json) => format!("is {json}, which is not a number"),
+            InvalidReading::Nested => "is an array or an object".to_owned(),
             InvalidReading::OutOfRange(value) => format!(
                 "is {:.64}, but {}",
                 value.to_string(),
@@ -376,6 +384,11 @@ fn separate_folds(readings: &mut [SensorReading], folds: &[(usize, [Timestamp; 2
 fn mark_conflicts(readings: &mut Vec<SensorReading>) {
     if readings.is_sorted_by(|left, right| left.source == right.source) {
         return;
+    }
+    // Another source may read what is in an array or object.
+    let is_nested = |it: &SensorReading| it.value == Err(InvalidReading::Nested);
+    if !readings.iter().all(is_nested) {
+        readings.retain(|it| !is_nested(it));
     }
     let mut first = BTreeMap::new();
     readings.retain_mut(|it| {

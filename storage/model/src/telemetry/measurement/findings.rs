@@ -1,11 +1,12 @@
 //! Notes what surrounds the values that a source reads, for the preview's warnings.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use serde_json::Value;
 
-use super::clock::{Clock, OwnTime};
+use super::clock::{Clock, MAX_SENSOR_LEAD, OwnTime};
 use super::extract::{SensorReading, number_or_switch, switch, text_of};
 use super::pattern::{Place, Step};
 use super::{Measurement, Source};
@@ -16,6 +17,8 @@ use crate::time::Timestamp;
 const MAX_MEMBERS: usize = 32;
 /// The number of one device's values whose surroundings are examined.
 const MAX_VALUES: usize = 2048;
+/// A message whose time is this much before its arrival was probably buffered.
+const MAX_DELAY: Duration = Duration::from_mins(15);
 /// The keys that usually name a sensor, besides those that end in `id`.
 const SENSOR_KEYS: [&str; 7] = [
     "id", "sensor", "channel", "address", "meter", "serial", "sn",
@@ -63,6 +66,8 @@ pub(super) struct Inspection {
     findings: Vec<(usize, Finding)>,
     /// The successive values of each member that could name a sensor, by source, sensor, path and whether it is an id.
     members: BTreeMap<(usize, String, String, bool), Vec<String>>,
+    /// The times of each member of any name, and whether one was long before its arrival. By source, sensor and path.
+    times: BTreeMap<(usize, String, String), (Vec<Timestamp>, bool)>,
     values: usize,
 }
 
@@ -126,19 +131,8 @@ impl Inspection {
             );
         }
         let around = neighbours(place);
-        let is_text_time = |value: &Value| {
-            value
-                .as_str()
-                .is_some_and(|it| Timestamp::parse_iso(it).is_ok())
-        };
         if !reading.clock.is_own() {
-            let other = around
-                .iter()
-                .find(|it| it.is_in_array && is_text_time(it.value));
-            let time = nearest_time(&around, now).or(other.map(|it| it.path.as_str()));
-            if let Some(path) = time.filter(|it| *it != source.time) {
-                self.note(index, Finding::UnusedTime(path.to_owned()));
-            }
+            self.add_times(source, &around, reading, now);
         }
         let is_used = |it: &Neighbour<'_>| {
             [&source.sensor, &source.time].contains(&&it.path)
@@ -168,6 +162,38 @@ impl Inspection {
         }
     }
 
+    /// Looks for a time around a reading that has that of its arrival.
+    fn add_times(
+        &mut self,
+        source: &Source,
+        around: &[Neighbour<'_>],
+        reading: &SensorReading,
+        now: Timestamp,
+    ) {
+        let other = around
+            .iter()
+            .find(|it| it.is_in_array && is_text_time(it.value));
+        let time = nearest_time(around, now).or(other.map(|it| it.path.as_str()));
+        if let Some(path) = time.filter(|it| *it != source.time) {
+            self.note(reading.source, Finding::UnusedTime(path.to_owned()));
+        }
+        for it in around
+            .iter()
+            .filter(|it| is_text_time(it.value) || is_like_time(it.key))
+        {
+            let own = OwnTime::read(it.value, None, now);
+            let max_delay = match own.clock {
+                Clock::Own => MAX_DELAY,
+                Clock::WithoutZone => MAX_SENSOR_LEAD,
+                _ => continue,
+            };
+            let key = (reading.source, reading.sensor.clone(), it.path.clone());
+            let (times, is_late) = self.times.entry(key).or_default();
+            times.push(own.time);
+            *is_late |= now.since(own.time) > max_delay;
+        }
+    }
+
     /// Examines the readings of one message, which are sorted by time.
     pub(super) fn add_readings(&mut self, readings: &[SensorReading]) {
         let mut values = BTreeMap::new();
@@ -187,6 +213,12 @@ impl Inspection {
     }
 
     pub(super) fn finish(mut self) -> Vec<(usize, Finding)> {
+        for ((source, _, path), (times, is_late)) in std::mem::take(&mut self.times) {
+            // A time of another event, such as the last restart, stays the same for many messages.
+            if is_late && 2 * BTreeSet::from_iter(&times).len() > times.len().max(2) {
+                self.note(source, Finding::UnusedTime(path));
+            }
+        }
         for ((source, _, member, is_id), mut values) in std::mem::take(&mut self.members) {
             let (count, distinct) = (values.len(), BTreeSet::from_iter(&values).len());
             values.dedup();
@@ -220,6 +252,22 @@ impl Inspection {
             self.findings.push(entry);
         }
     }
+}
+
+fn is_text_time(value: &Value) -> bool {
+    value
+        .as_str()
+        .is_some_and(|it| Timestamp::parse_iso(it).is_ok())
+}
+
+/// Returns whether a key is such as `measuredAt` or `sample_time`. A counter can be as large as a Unix time.
+fn is_like_time(key: &str) -> bool {
+    let start = key.rfind(|it: char| !it.is_lowercase()).unwrap_or(0);
+    let word = key[start..].trim_start_matches(['_', '-']);
+    is_time_member(word)
+        || ["at", "t", "date", "datetime", "epoch"]
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(word))
 }
 
 /// Returns whether a key is one of [`SENSOR_KEYS`], or ends in an `id` that is not the end of a word such as `grid`.

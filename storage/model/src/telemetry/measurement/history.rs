@@ -23,11 +23,11 @@ pub struct ReadingHistory {
     step: Option<Duration>,
     /// Senders with a lower generation belong to a deleted device with the same id.
     generation: Generation,
-    /// By time and sensor. Without a step, the last part is the sensor's own time, or else a descending counter that keeps
-    /// the readings of one time apart.
+    /// By time and sensor. Without a step, the last part combines the sensor's own time and the source, or else is a
+    /// descending counter that keeps the readings of one time apart.
     entries: BTreeMap<(Timestamp, String, usize), ReadingStats>,
     pub invalid: u64,
-    /// The time in `entries` and the source of each sensor and own time.
+    /// The first and the last part of the key in `entries`, for each sensor and own time.
     timed: Transient<BTreeMap<(String, Timestamp), (Timestamp, usize)>>,
 }
 
@@ -88,28 +88,19 @@ impl ReadingHistory {
             let key = match self.step.map(|step| step.as_millis().max(1) as u64) {
                 Some(step) => (Timestamp(time - time % step), reading.sensor, 0),
                 None if reading.clock.is_own() => {
-                    // This reading has arrived first, so it replaces a repeat, unless that is of an earlier source.
-                    let own_time = reading.own_time.0 as usize;
                     let identity = (reading.sensor.clone(), reading.own_time);
-                    if self
-                        .timed
-                        .0
-                        .get(&identity)
-                        .is_some_and(|(_, source)| *source < reading.source)
-                    {
-                        continue;
+                    let origin =
+                        reading.own_time.0 as usize * Measurement::MAX_SOURCES + reading.source;
+                    // This reading has arrived first, so it replaces a repeat, unless that is of an earlier source.
+                    if let Some(&(time, other)) = self.timed.0.get(&identity) {
+                        if other < origin {
+                            continue;
+                        }
+                        let repeat = self.entries.remove(&(time, reading.sensor.clone(), other));
+                        self.invalid += u64::from(repeat.is_some_and(|it| it.min != value));
                     }
-                    if let Some((time, _)) = self
-                        .timed
-                        .0
-                        .insert(identity, (reading.time, reading.source))
-                        && let Some(repeat) =
-                            self.entries
-                                .remove(&(time, reading.sensor.clone(), own_time))
-                    {
-                        self.invalid += u64::from(repeat.min != value);
-                    }
-                    (reading.time, reading.sensor, own_time)
+                    self.timed.0.insert(identity, (reading.time, origin));
+                    (reading.time, reading.sensor, origin)
                 }
                 None => (
                     reading.time,
@@ -126,16 +117,18 @@ impl ReadingHistory {
         ControlFlow::Continue(())
     }
 
-    /// Returns the time, the sensor, the sensor's own time and the values of each entry, newest first.
+    /// Returns the time, the sensor, the sensor's own time with its source, and the values of each entry, newest first.
     pub fn entries(
         &self,
-    ) -> impl Iterator<Item = (Timestamp, &str, Option<Timestamp>, ReadingStats)> {
+    ) -> impl Iterator<Item = (Timestamp, &str, Option<(Timestamp, usize)>, ReadingStats)> {
         self.entries
             .iter()
             .rev()
             .map(|((time, sensor, last), stats)| {
-                let own_time = (*last > Self::MAX_ENTRIES).then_some(Timestamp(*last as u64));
-                (*time, sensor.as_str(), own_time, *stats)
+                let own_time = Timestamp((last / Measurement::MAX_SOURCES) as u64);
+                let origin = (*last > Self::MAX_ENTRIES)
+                    .then_some((own_time, last % Measurement::MAX_SOURCES));
+                (*time, sensor.as_str(), origin, *stats)
             })
     }
 }

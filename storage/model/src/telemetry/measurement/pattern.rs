@@ -57,6 +57,10 @@ impl<'p, 'v> Place<'p, 'v> {
         !matches!(self.step, Step::Key(_))
     }
 
+    pub(super) fn is_nested(&self) -> bool {
+        self.value.is_array() || self.value.is_object()
+    }
+
     /// Returns the string, number or boolean at `path` in the innermost scope that has one.
     pub(super) fn look_up(&self, path: &str) -> Option<&'v Value> {
         let mut scopes = self
@@ -65,7 +69,9 @@ impl<'p, 'v> Place<'p, 'v> {
         scopes.find_map(|scope| {
             let mut found = None;
             select(&Place::of_body(scope.value), path, &mut |it| {
-                found = Some(it.value)
+                if !it.is_nested() {
+                    found = Some(it.value);
+                }
             });
             found.filter(|value| !value.is_null())
         })
@@ -160,9 +166,10 @@ fn capture<'t>(text: &'t str, before: &str, after: &str) -> Option<&'t str> {
 }
 
 /// Passes the values at `path` below `place` to `found`, in the order of their arrays. As in the name of a field, keys may
-/// contain dots and brackets. Only scalars are found.
+/// contain dots and brackets. An array or object is found only by its key.
 pub(super) fn select<'v>(place: &Place<'_, 'v>, path: &str, found: &mut dyn FnMut(&Place<'_, 'v>)) {
     match place.value {
+        _ if path.is_empty() && matches!(place.step, Step::Key(_)) => found(place),
         Value::Array(array) => {
             if let Some(rest) = path.strip_prefix(EACH_POSITION).and_then(after_step) {
                 for (index, item) in array.iter().enumerate() {

@@ -1,87 +1,134 @@
 //! Turns the readings of a counter into its rises.
 
-use std::ops::RangeInclusive;
+use std::ops::Range;
 
 use crate::time::Timestamp;
 
 /// A larger fall, as a share of the value before it, is a reset.
 const MAX_JITTER: f64 = 0.1;
+/// A rise is a jump if it exceeds all others by this factor.
 const JUMP_FACTOR: f64 = 100.0;
+/// An outlier may be a reset, unless the rise after it would then exceed all others by this factor.
+const OUTLIER_FACTOR: f64 = 10.0;
 /// The significant digits that an `f64` keeps through a subtraction.
 const EXACT_DIGITS: f64 = 15.0;
 
-/// The change of a counter between two readings.
+/// A time and a value.
+type Reading = (Timestamp, f64);
+
+#[derive(Debug)]
+pub(super) struct Counter {
+    pub(super) rises: Vec<Rise>,
+    /// The times of the readings that are left out.
+    pub(super) outliers: Vec<Timestamp>,
+    /// The end of a rise that is far larger and faster than any other, as when a meter is replaced.
+    pub(super) jump: Option<Timestamp>,
+}
+
+/// The change of a counter between two readings. A small fall is negative, so that jitter cancels.
 #[derive(Debug)]
 pub(super) struct Rise {
-    pub(super) times: RangeInclusive<Timestamp>,
+    /// Two simultaneous readings share a millisecond.
+    pub(super) times: Range<Timestamp>,
     pub(super) amount: f64,
     /// Whether the counter has begun again, so that `amount` is its new value.
     pub(super) is_reset: bool,
+    /// Whether it is a reset or a jump, or passes an outlier that may be a reset.
+    pub(super) is_doubtful: bool,
 }
 
-/// Removes each reading that the next one undoes, such as the 0 in 37000, 0, 37001. Returns their times.
+/// A reading that the next one undoes.
+struct Outlier {
+    time: Timestamp,
+    /// The position of the rise that passes it.
+    rise: usize,
+    /// Its distance from the next value.
+    distance: f64,
+}
+
+impl Counter {
+    /// `readings` must be sorted by time.
+    pub(super) fn of(readings: &[Reading]) -> Self {
+        let (kept, outliers) = split_outliers(readings);
+        let mut rises = rises(&kept);
+        let has_reset = rises.iter().any(|it| it.is_reset);
+        let largest = rises.iter().fold(0.0, |largest, it| it.amount.max(largest));
+        for outlier in &outliers {
+            rises[outlier.rise].is_doubtful |=
+                has_reset || outlier.distance <= OUTLIER_FACTOR * largest;
+        }
+        let jump = find_jump(&rises).map(|index| {
+            rises[index].is_doubtful = true;
+            rises[index].times.end
+        });
+        Self {
+            rises,
+            outliers: outliers.into_iter().map(|it| it.time).collect(),
+            jump,
+        }
+    }
+}
+
+/// Separates each reading that the next one undoes, such as the 0 in 37000, 0, 37001.
 ///
-/// A run of equal readings is removed only if the counter goes on close to where it was, unlike one that is reset each day.
-pub(super) fn remove_outliers(readings: &mut Vec<(Timestamp, f64)>) -> Vec<Timestamp> {
-    let (mut kept, mut removed) = (Vec::<(Timestamp, f64)>::new(), Vec::new());
+/// A run of equal readings counts only if the counter goes on close to where it was, unlike one that is reset each day.
+fn split_outliers(readings: &[Reading]) -> (Vec<Reading>, Vec<Outlier>) {
+    let (mut kept, mut outliers) = (Vec::<Reading>::with_capacity(readings.len()), Vec::new());
     let mut runs = readings
         .chunk_by(|left, right| left.1 == right.1)
         .peekable();
     while let Some(run) = runs.next() {
-        let is_undone = |(&(_, before), next): (&(Timestamp, f64), &&[(Timestamp, f64)])| {
-            let (value, next) = (run[0].1, next[0].1);
-            let goes_on = next != 0.0
-                && !is_reset(before, next)
-                && (run.len() == 1 || !is_reset(next, before));
-            goes_on && (is_reset(before, value) || is_reset(value, next))
-        };
-        if kept.last().zip(runs.peek()).is_some_and(is_undone) {
-            removed.extend(run.iter().map(|it| it.0));
+        let value = run[0].1;
+        if let (Some(&(_, before)), Some(&&[(_, next), ..])) = (kept.last(), runs.peek())
+            && next != 0.0
+            && !is_reset(before, next)
+            && (run.len() == 1 || !is_reset(next, before))
+            && (is_reset(before, value) || is_reset(value, next))
+        {
+            let (rise, distance) = (kept.len() - 1, (next - value).abs());
+            outliers.extend(run.iter().map(|&(time, _)| Outlier {
+                time,
+                rise,
+                distance,
+            }));
         } else {
             kept.extend(run);
         }
     }
-    *readings = kept;
-    removed
+    (kept, outliers)
 }
 
-/// Returns the end of a change that is far larger and faster than any other, as when a meter is replaced.
-pub(super) fn find_jump(readings: &[(Timestamp, f64)]) -> Option<Timestamp> {
-    // The size, the milliseconds and the end of the two largest changes.
-    let mut top = [(0.0, 0.0, Timestamp::NEVER); 2];
-    for rise in rises(readings).filter(|it| !it.is_reset) {
-        let (start, end) = rise.times.into_inner();
-        let change = (rise.amount.abs(), (end.0 - start.0).max(1) as f64, end);
-        if change.0 > top[1].0 {
-            top = if change.0 > top[0].0 {
-                [change, top[0]]
-            } else {
-                [top[0], change]
-            };
-        }
-    }
-    let [(size, millis, end), (other, other_millis, _)] = top;
-    (other > 0.0 && size > JUMP_FACTOR * other * (millis / other_millis).max(1.0)).then_some(end)
+/// Returns the position of the jump.
+fn find_jump(rises: &[Rise]) -> Option<usize> {
+    let largest = |except| {
+        let all = rises.iter().enumerate();
+        let all = all.filter(|(index, it)| !it.is_reset && Some(*index) != except);
+        all.max_by(|(_, left), (_, right)| left.amount.abs().total_cmp(&right.amount.abs()))
+    };
+    let (index, jump) = largest(None)?;
+    let (_, other) = largest(Some(index)).filter(|(_, it)| it.amount != 0.0)?;
+    let duration = |it: &Rise| it.times.end.since(it.times.start);
+    let factor = JUMP_FACTOR * duration(jump).div_duration_f64(duration(other)).max(1.0);
+    (jump.amount.abs() > factor * other.amount.abs()).then_some(index)
 }
 
-/// Returns the change between each two readings. A small fall is negative, so that jitter cancels.
-pub(super) fn rises(readings: &[(Timestamp, f64)]) -> impl Iterator<Item = Rise> {
+fn rises(readings: &[Reading]) -> Vec<Rise> {
     let largest = readings
         .iter()
         .fold(f64::MIN_POSITIVE, |largest, it| largest.max(it.1.abs()));
     // 37000.1 - 37000 is not 0.1 in binary.
     let scale = 10_f64.powf((EXACT_DIGITS - largest.log10().ceil()).clamp(0.0, 22.0));
-    readings
-        .array_windows()
-        .map(move |&[(start, before), (end, after)]| {
-            let is_reset = is_reset(before, after);
-            let difference = ((after - before) * scale).round() / scale;
-            Rise {
-                times: start..=end,
-                amount: if is_reset { after } else { difference },
-                is_reset,
-            }
-        })
+    let rise = |&[(start, before), (end, after)]: &[Reading; 2]| {
+        let is_reset = is_reset(before, after);
+        let difference = ((after - before) * scale).round() / scale;
+        Rise {
+            times: start..end.max(Timestamp(start.0 + 1)),
+            amount: if is_reset { after } else { difference },
+            is_reset,
+            is_doubtful: is_reset,
+        }
+    };
+    readings.array_windows().map(rise).collect()
 }
 
 fn is_reset(before: f64, after: f64) -> bool {

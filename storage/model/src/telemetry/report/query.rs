@@ -6,11 +6,9 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 
 use super::steps::Steps;
-use crate::body::Decoders;
-use crate::event::Record;
 use crate::id::DeviceId;
 use crate::query::Program;
-use crate::telemetry::{Fields, FleetQuery, MAX_SKEW, Measurement};
+use crate::telemetry::{FleetQuery, MAX_SKEW, Measurement};
 use crate::time::Timestamp;
 
 const MAX_KEYS: usize = 4;
@@ -91,11 +89,9 @@ impl ReadingQuery {
         }
     }
 
-    /// Returns whether a message has a reading within the range.
-    pub fn reads(&self, at: Timestamp, record: &Record, decoders: &Decoders) -> bool {
-        let readings =
-            Fields::of(record, decoders).map(|it| self.measurement.extract(record, &it, at));
-        readings.is_ok_and(|all| all.iter().any(|it| self.times.contains(&it.time)))
+    /// Returns the part of `times` that lies within the range.
+    pub fn clip(&self, times: Range<Timestamp>) -> Range<Timestamp> {
+        times.start.max(self.times.start)..times.end.min(self.times.end)
     }
 
     /// Returns the step that contains a time. Without steps, that is the whole range.

@@ -27,7 +27,7 @@ pub(super) struct Summary {
     pub(super) sensors: u32,
     /// The resets whose first reading ends the step or is in it.
     pub(super) resets: u32,
-    /// Whether any part of the step lies between the two readings of a reset or a jump.
+    /// Whether the step has a doubtful reading, or a part of a doubtful rise.
     pub(super) is_doubtful: bool,
 }
 

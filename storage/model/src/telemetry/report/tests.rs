@@ -1,12 +1,14 @@
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use proptest::prelude::*;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
 use crate::body::Decoders;
 use crate::id::DeviceId;
 use crate::limits::Limits;
+use crate::telemetry::Fields;
 use crate::telemetry::measurement::tests::{measurement, record};
 use crate::twin::Patch;
 
@@ -35,29 +37,57 @@ fn by_day_and_site() -> ReadingQuery {
     }
 }
 
-/// Evaluates each device as if it were in its own partition. A device is a site, with hours and values in the order of
-/// their arrival.
+/// Evaluates a device in its own partition. Its messages arrive at `arrival`.
+fn report_of(
+    query: &ReadingQuery,
+    (site, in_service): (&str, Range<Timestamp>),
+    arrival: Timestamp,
+    bodies: impl IntoIterator<Item = Value>,
+) -> Report {
+    let tags = serde_json::from_value(json!({"site": site})).unwrap();
+    let tags = Patch::new(tags, &Limits::default()).unwrap();
+    let mut readings = DeviceReadings::new(
+        query,
+        DeviceId::parse("d").unwrap(),
+        in_service,
+        tags.view(),
+    );
+    let mut report = Report::default();
+    for body in bodies {
+        let found = readings_in(query, arrival, &body);
+        readings.add((query, &query.needed_times()), Ok(found), &mut report);
+    }
+    while readings.summarize_next(query, &mut report).unwrap() {}
+    report
+}
+
+fn readings_in(query: &ReadingQuery, arrival: Timestamp, body: &Value) -> Vec<SensorReading> {
+    let message = record("d", "", &body.to_string());
+    let fields = Fields::of(&message, &Decoders::default()).unwrap();
+    query.measurement.extract(&message, &fields, arrival)
+}
+
+fn body(&(hour, value): &(i64, f64)) -> Value {
+    json!({"ts": at(hour).0, "v": value})
+}
+
+/// A device is a site, with hours and values in the order of their arrival.
 fn evaluate(query: &ReadingQuery, devices: &[(&str, Vec<(i64, f64)>)]) -> Report {
     let mut whole = Report::default();
     for (site, sent) in devices {
-        let tags = serde_json::from_value(json!({"site": site})).unwrap();
-        let tags = Patch::new(tags, &Limits::default()).unwrap();
-        let mut readings =
-            DeviceReadings::new(query, (DeviceId::parse("d").unwrap(), at(0)), tags.view());
-        let mut report = Report::default();
-        for (hour, value) in sent {
-            let message = record("d", "", &json!({"ts": at(*hour).0, "v": value}).to_string());
-            readings.add(
-                (query, &query.needed_times()),
-                (NOW, &message),
-                &Decoders::default(),
-                &mut report,
-            );
-        }
-        while readings.summarize_next(query, &mut report).unwrap() {}
+        let report = report_of(
+            query,
+            (site, at(0)..Timestamp::MAX),
+            NOW,
+            sent.iter().map(body),
+        );
         whole.merge(report).unwrap();
     }
     whole
+}
+
+fn completeness(report: &Report, query: &ReadingQuery) -> Vec<bool> {
+    Vec::from_iter(report.rows(query, NOW).iter().map(|it| it.is_complete))
 }
 
 /// Returns each day's increase, with `?` after an incomplete one.
@@ -100,6 +130,11 @@ fn a_counter_survives_outliers_jitter_resets_and_gaps() {
             "50002? 1",
         ),
         (&[(0, 50000.0), (24, 50010.0), (49, 46000.0)], "10 -4010?"),
+        // The 0 may be a daily reset.
+        (
+            &[(0, 0.0), (8, 5.0), (24, 10.0), (25, 0.0), (49, 11.0)],
+            "10 1?",
+        ),
     ] {
         let found = increases(sent);
         assert_eq!(found.trim_end_matches(" 0?"), expected, "{sent:?}");
@@ -107,18 +142,56 @@ fn a_counter_survives_outliers_jitter_resets_and_gaps() {
 }
 
 #[test]
-fn a_counter_with_only_later_readings_makes_its_group_incomplete() {
+fn a_counter_without_readings_makes_its_group_incomplete_while_it_is_in_service() {
     let query = by_day_and_site();
-    for (other, is_complete) in [(150, false), (-100, true)] {
-        let report = evaluate(
-            &query,
-            &[("a", vec![(0, 0.0), (73, 73.0)]), ("a", vec![(other, 5.0)])],
+    for (reading, in_service, expected, silent) in [
+        ((150, 5.0), at(0)..Timestamp::MAX, [false; 3], 1),
+        ((-100, 5.0), at(-200)..Timestamp::MAX, [false; 3], 1),
+        ((30, f64::NAN), at(0)..Timestamp::MAX, [false; 3], 1),
+        ((150, 5.0), at(100)..Timestamp::MAX, [true; 3], 0),
+        ((-100, 5.0), at(-200)..at(-1), [true; 3], 0),
+        ((-100, 5.0), at(-200)..at(1), [false, true, true], 1),
+        ((30, 5.0), at(25)..at(35), [true, false, true], 0),
+        ((30, 5.0), at(100)..Timestamp::MAX, [false; 3], 0),
+    ] {
+        let mut report = evaluate(&query, &[("a", vec![(0, 0.0), (73, 73.0)])]);
+        report
+            .merge(report_of(
+                &query,
+                ("a", in_service.clone()),
+                NOW,
+                [body(&reading)],
+            ))
+            .unwrap();
+        let found = (
+            completeness(&report, &query),
+            report.count(Caveat::SilentCounter),
         );
-        assert_eq!(report.rows(&query, NOW)[0].is_complete, is_complete);
         assert_eq!(
-            report.count(Omission::SilentCounter),
-            u64::from(!is_complete)
+            found,
+            (expected.into(), silent),
+            "{reading:?} {in_service:?}"
         );
+    }
+}
+
+#[test]
+fn a_deleted_device_makes_its_steps_incomplete_unless_each_device_has_its_rows() {
+    for (key, expected) in [("site", [true, false, true]), ("device", [true; 3])] {
+        let query = ReadingQuery {
+            by: vec![GroupKey::parse(key)],
+            ..by_day_and_site()
+        };
+        let mut report = Report::default();
+        report.note_deleted(
+            &query,
+            String::new,
+            &readings_in(&query, NOW, &body(&(30, 1.0))),
+        );
+        report
+            .merge(evaluate(&query, &[("a", vec![(0, 0.0), (73, 73.0)])]))
+            .unwrap();
+        assert_eq!(completeness(&report, &query), expected);
     }
 }
 
@@ -129,30 +202,25 @@ fn a_repeat_gives_way_to_an_earlier_source_and_a_bad_time_is_counted() {
         times: at(0)..at(73),
         ..ReadingQuery::default()
     };
-    let tags = Patch::new(Default::default(), &Limits::default()).unwrap();
-    let mut readings =
-        DeviceReadings::new(&query, (DeviceId::parse("d").unwrap(), at(0)), tags.view());
-    let mut report = Report::default();
-    for body in [
+    let bodies = [
         json!({"ts": at(1).0, "wh": 10_000}),
         json!({"ts": at(1).0, "kwh": 10}),
         json!({"ts": 1900, "kwh": 1}),
-    ] {
-        let message = record("d", "", &body.to_string());
-        readings.add(
-            (&query, &query.times),
-            (at(2), &message),
-            &Decoders::default(),
-            &mut report,
+    ];
+    let evaluate = |bodies: &[Value]| report_of(&query, ("a", at(0)..NOW), at(2), bodies.to_vec());
+    for (range, is_complete) in [(1..2, true), (0..2, false), (1..3, false)] {
+        assert_eq!(
+            completeness(&evaluate(&bodies[range]), &query),
+            [is_complete]
         );
     }
-    readings.summarize_next(&query, &mut report).unwrap();
+    let report = evaluate(&bodies);
     assert_eq!(
         report.rows(&query, NOW)[0].value(Aggregate::Sum),
         Some(11.0)
     );
     assert_eq!(
-        [Omission::Conflict, Omission::BadTime].map(|it| report.count(it)),
+        [Caveat::Conflict, Caveat::BadTime].map(|it| report.count(it)),
         [1, 1]
     );
 }
@@ -188,10 +256,7 @@ fn what_is_left_out_is_named() {
     ] {
         assert!(warnings.contains(part), "{warnings}");
     }
-    assert_eq!(
-        Vec::from_iter(report.rows(&query, NOW).iter().map(|it| it.is_complete)),
-        [false, false, true]
-    );
+    assert_eq!(completeness(&report, &query), [false, false, true]);
 }
 
 #[test]

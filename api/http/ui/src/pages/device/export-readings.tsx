@@ -29,6 +29,7 @@ interface Row {
   sensor?: string;
   time: string;
   value: unknown;
+  source?: number;
 }
 
 async function* pages<T extends { cursor?: string | null }>(route: string, query: Params): AsyncGenerator<T> {
@@ -47,9 +48,9 @@ async function* rowsOf(column: string, device: Charted, range: Range): AsyncGene
   const measurement = measurementIn(column);
   if (measurement) {
     for await (const { readings } of pages<ReadingPage>(`${route}/readings`, { ...times, measurement })) {
-      for (const { sensor, time, ownTime, value } of readings) {
+      for (const { sensor, time, ownTime, source, value } of readings) {
         const key = ownTime && JSON.stringify([id, sensor, ownTime]);
-        if (!sensors || sensors.includes(sensor)) yield { key, row: { id, sensor, time, value } };
+        if (!sensors || sensors.includes(sensor)) yield { key, row: { id, sensor, time, value, source } };
       }
     }
     return;
@@ -67,8 +68,9 @@ async function exportReadings(column: string, devices: Charted[], range: Range):
   const found = new Map<string | number, Row>();
   for (const device of devices) {
     for await (const { key, row } of rowsOf(column, device, range)) {
-      // The first arrival counts, so it replaces its repeats.
-      found.set(key ?? found.size, row);
+      // The first arrival counts, so it replaces its repeats, unless they are of an earlier source.
+      const id = key ?? found.size;
+      if ((row.source ?? 0) <= (found.get(id)?.source ?? Infinity)) found.set(id, row);
       if (found.size > MOST_ROWS) throw new Error(`An export has at most ${plural(MOST_ROWS, "reading")}. Zoom in`);
     }
   }

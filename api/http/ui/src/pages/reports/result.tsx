@@ -117,8 +117,9 @@ function Rows({ report, step }: Props): VNode {
     <Card title="Rows" note={`${plural(rows.length, "row")}, in the time zone ${timeZone}`}>
       {incomplete > 0 && (
         <Notice tone="info" title={`${plural(incomplete, "row")} ${incomplete > 1 ? "are" : "is"} incomplete`}>
-          A step is incomplete if it has not ended, is cut by the range, or has expired messages.
-          {hasIncrease && " It is also incomplete if a counter was reset, or lacks a reading before or after the step."}
+          A step is incomplete if it has not ended, is cut by the range, or has expired messages, bad times or readings
+          of deleted devices.
+          {hasIncrease && " It is also incomplete if a counter was reset, has jumped, or lacks a reading before or after the step."}
         </Notice>
       )}
       <Table

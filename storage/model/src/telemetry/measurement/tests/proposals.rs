@@ -169,3 +169,48 @@ fn proposals_keep_uuids_apart_and_guess_no_sensor() {
         ["room/{sensor}/{sensor}|temperature! 1", "|temperature! 1"]
     );
 }
+
+#[test]
+fn a_time_under_any_name_causes_a_warning_if_messages_were_buffered() {
+    let (old, local) = (
+        json!([1_600_000_000, 1_600_003_600]),
+        json!(["2020-05-01T00:00:00", "2020-05-01T01:00:00"]),
+    );
+    for (key, values, is_buffered) in [
+        ("measuredAt", &old, true),
+        ("Time", &local, true),
+        (
+            "Time",
+            &json!(["2023-11-14T14:13:00", "2023-11-14T14:13:10"]),
+            false,
+        ),
+        ("sentAt", &json!([1_699_999_990, 1_699_999_995]), false),
+        ("bootTime", &json!([1_600_000_000, 1_600_000_000]), false),
+        ("uptime", &old, false),
+    ] {
+        let query = PreviewQuery::new("gas", measurement(&["|gas"]), None);
+        let mut preview = MeasurementPreview::new(&query);
+        let messages = [0, 1].map(|index| {
+            (
+                NOW,
+                record("d", "", &json!({"gas": 1, key: values[index]}).to_string()),
+            )
+        });
+        preview.add_device(
+            &query,
+            &DeviceId::parse("d").unwrap(),
+            &messages,
+            &Decoders::default(),
+        );
+        let options = Vec::from_iter(
+            preview
+                .warnings(&query.measurement)
+                .into_iter()
+                .map(|it| it.options),
+        );
+        assert_eq!(
+            options,
+            Vec::from_iter(is_buffered.then(|| format!("--time {key}")))
+        );
+    }
+}

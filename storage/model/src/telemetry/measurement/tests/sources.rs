@@ -107,3 +107,21 @@ fn a_source_needs_the_newest_level_only_for_a_new_field() {
     let rules = rules_with(&computed);
     assert_eq!(AlarmRules::decode_stored(&rules.encode_stored()), Ok(rules));
 }
+
+#[test]
+fn an_array_or_object_is_invalid_unless_another_source_reads_it() {
+    for (sources, body, expected) in [
+        (&["|w"][..], r#"{"w":[1,2]}"#, "=Nested"),
+        (&["|w"], r#"{"w":{"value":1}}"#, "=Nested"),
+        (&["|w", "|w.value"], r#"{"w":{"value":1}}"#, "=1"),
+        (&["|{sensor}"], r#"{"a":1,"meta":{"b":2}}"#, "a=1"),
+        (&["|"], r#"{"w":1}"#, ""),
+        (&["|w||ts"], r#"{"w":1,"ts":{"s":1600000000}}"#, "=1"),
+    ] {
+        assert_eq!(
+            read(&measurement(sources), "", body),
+            expected,
+            "{sources:?}"
+        );
+    }
+}
