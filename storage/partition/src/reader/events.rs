@@ -1,5 +1,6 @@
 //! Reads the event stream.
 
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use roost_model::{BatchHeader, Record, SequenceNumber, StoredBatch, Timestamp};
@@ -112,18 +113,18 @@ impl Reader {
                 return Ok(row.next);
             }
             let stream = self.stream(rows, row);
-            let mut low = row.begin;
-            let mut high = row.next;
-            while low < high {
-                let middle = SequenceNumber(low.get() + (high.get() - low.get()) / 2);
-                let header = stream.header_of(middle)?;
-                if steps.ordered_time(middle, header.enqueued_at) < time {
-                    low = header.next_sequence();
-                } else {
-                    high = header.base_sequence;
-                }
+            let is_earlier = |header: &BatchHeader| {
+                let last = SequenceNumber(header.next_sequence().get() - 1);
+                steps.ordered_time(last, header.enqueued_at) < time
+            };
+            // A pack's own header has the time of its last event, so only one pack is decompressed.
+            let start =
+                partition_point(row.begin..row.next, |at| stream.row_header(at), is_earlier)?;
+            if start == row.next {
+                return Ok(start);
             }
-            Ok(low)
+            let end = stream.row_header(start)?.next_sequence();
+            partition_point(start..end, |at| stream.header_of(at), is_earlier)
         })
     }
 
@@ -160,6 +161,23 @@ impl Reader {
             Ok(within)
         })
     }
+}
+
+/// Returns the start of the first batch or pack in `range` that is not earlier.
+fn partition_point(
+    mut range: Range<SequenceNumber>,
+    header_at: impl Fn(SequenceNumber) -> Result<BatchHeader, PartitionError>,
+    is_earlier: impl Fn(&BatchHeader) -> bool,
+) -> Result<SequenceNumber, PartitionError> {
+    while !range.is_empty() {
+        let header = header_at(SequenceNumber(range.start.get().midpoint(range.end.get())))?;
+        if is_earlier(&header) {
+            range.start = header.next_sequence();
+        } else {
+            range.end = header.base_sequence;
+        }
+    }
+    Ok(range.start)
 }
 
 /// Returns the part of a batch that begins at `from` and has at most `max` events. A batch that begins later is cut at

@@ -78,12 +78,15 @@ impl<'a> Stream<'a> {
 
     /// Returns the last point at or before an event up to which the stream can be trimmed.
     pub(crate) fn row_start(&self, at: SequenceNumber) -> Result<SequenceNumber, PartitionError> {
-        let header = if at >= self.tail.start_or(self.row.next) {
-            self.header_of(at)?
-        } else {
-            event::row_of(self.rows, self.row.begin, at)?.0
-        };
-        Ok(header.base_sequence)
+        Ok(self.row_header(at)?.base_sequence)
+    }
+
+    /// Like [`Self::header_of`], but returns that of the whole pack, which needs no decompression.
+    pub(crate) fn row_header(&self, at: SequenceNumber) -> Result<BatchHeader, PartitionError> {
+        if at >= self.tail.start_or(self.row.next) {
+            return self.header_of(at);
+        }
+        Ok(event::row_of(self.rows, self.row.begin, at)?.0)
     }
 
     /// Returns the batches of the row or the tail that holds an event.
