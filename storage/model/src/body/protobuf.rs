@@ -64,10 +64,12 @@ fn convert(value: &Value, limits: Limits<'_>) -> Option<Json> {
             let fields = descriptor
                 .fields()
                 .filter(|it| !it.supports_presence() || message.has_field(it));
-            let members =
-                fields.map(|it| Some((it.name().to_owned(), child(&message.get_field(&it))?)));
-            members.collect::<Option<Map<_, _>>>()?.into()
+            let mut members = Map::new();
+            for field in fields {
+                members.insert(field.name().to_owned(), child(&message.get_field(&field))?);
+            }
+            members.into()
         }
     };
-    limits.count(json)
+    limits.count(&json).then_some(json)
 }

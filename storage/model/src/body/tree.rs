@@ -98,13 +98,13 @@ impl<'a> Limits<'a> {
         }
     }
 
-    /// Counts a value, unless it has children. Returns `None` past a limit.
-    pub(super) fn count(self, value: Json) -> Option<Json> {
+    /// Counts a value, unless it has children. Returns `false` past a limit.
+    pub(super) fn count(self, value: &Json) -> bool {
         let has_children = value.as_array().is_some_and(|it| !it.is_empty())
             || value.as_object().is_some_and(|it| !it.is_empty());
         self.values
             .update(|count| count + usize::from(!has_children));
-        self.has_room().then_some(value)
+        self.has_room()
     }
 
     pub(super) fn has_room(self) -> bool {
@@ -129,12 +129,14 @@ impl<'de> DeserializeSeed<'de> for Limits<'_> {
     type Value = Json;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Json, D::Error> {
-        let value = self
-            .has_room()
-            .then(|| deserializer.deserialize_any(self))
-            .transpose()?;
-        let counted = value.and_then(|value| self.count(value));
-        counted.ok_or_else(|| de::Error::custom("too many values"))
+        if self.has_room() {
+            // Unwrapping and wrapping the value again takes as long as decoding it.
+            let result = deserializer.deserialize_any(self);
+            if result.as_ref().map_or(true, |value| self.count(value)) {
+                return result;
+            }
+        }
+        Err(de::Error::custom("too many values"))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Evaluates the tree of a condition.
 
+use std::borrow::Cow;
 use std::cell::Cell;
 use std::cmp::Ordering;
 use std::mem::discriminant;
@@ -21,45 +22,45 @@ impl Expression {
         if budget.get() == 0 {
             return Value::Undefined;
         }
+        let json = |found: Option<&'a Json>| found.map_or(Value::Undefined, Value::of_json);
+        let text = |found: Option<Cow<'a, str>>| found.map_or(Value::Undefined, Value::Text);
+        let property = |name| subject.application_property(name).map(Cow::Borrowed);
         let value = match self {
-            Self::Constant(Value::Text(text)) => Some(Value::text(&**text)),
-            Self::Constant(value) => Some(value.clone()),
-            Self::Application(name) => subject.application_property(name).map(Value::text),
-            Self::System(name) => subject.system_property(name).map(Value::Text),
-            Self::SystemOrApplication(name) => {
-                let system = subject.system_property(&name[1..]).map(Value::Text);
-                system.or_else(|| subject.application_property(name).map(Value::text))
-            }
-            Self::Body(path) => {
-                let found = subject
+            Self::Constant(Value::Text(text)) => Value::text(&**text),
+            Self::Constant(value) => return value.clone(),
+            Self::Application(name) => text(property(name)),
+            Self::System(name) => text(subject.system_property(name)),
+            Self::SystemOrApplication(name) => text(
+                subject
+                    .system_property(&name[1..])
+                    .or_else(|| property(name)),
+            ),
+            Self::Body(path) => json(
+                subject
                     .json_body()
-                    .and_then(|body| follow(body, path, false));
-                found.map(Value::of_json)
-            }
-            Self::Field(name) => subject.field(name).map(Value::of_json),
-            Self::Measurement(_) | Self::Selected => subject.measurement().map(Value::of_json),
-            Self::Item(path) => {
-                let found = subject.item().and_then(|item| follow(item, path, false));
-                found.map(Value::of_json)
-            }
-            Self::Twin(path) => follow(twin, path, true).map(Value::of_json),
+                    .and_then(|body| follow(body, path, false)),
+            ),
+            Self::Field(name) => json(subject.field(name)),
+            Self::Measurement(_) | Self::Selected => json(subject.measurement()),
+            Self::Item(path) => json(subject.item().and_then(|item| follow(item, path, false))),
+            Self::Twin(path) => json(follow(twin, path, true)),
             Self::NonNull(operand) => match operand.evaluate(subject, twin, budget) {
-                Value::Null => None,
+                Value::Null => Value::Undefined,
                 value => return value,
             },
             Self::Not(operand) => match operand.evaluate(subject, twin, budget) {
-                Value::Bool(truth) => Some(Value::Bool(!truth)),
-                _ => None,
+                Value::Bool(truth) => Value::Bool(!truth),
+                _ => Value::Undefined,
             },
             Self::Negate(operand) => {
                 match as_number(subject, operand.evaluate(subject, twin, budget)) {
-                    Value::Number(number) => Some(Value::Number(-number)),
-                    _ => None,
+                    Value::Number(number) => Value::Number(-number),
+                    _ => Value::Undefined,
                 }
             }
             Self::Chain(first, links) => {
                 let first = first.evaluate(subject, twin, budget);
-                Some(links.iter().fold(first, |left, (operator, right)| {
+                links.iter().fold(first, |left, (operator, right)| {
                     if operator.short_circuits_on(&left) {
                         return left;
                     }
@@ -69,7 +70,7 @@ impl Expression {
                     } else {
                         operator.apply(left, value)
                     }
-                }))
+                })
             }
             Self::Call(function, arguments) => {
                 let values = arguments.iter().enumerate().map(|(index, argument)| {
@@ -79,13 +80,15 @@ impl Expression {
                         _ => value,
                     }
                 });
-                function.apply(&values.collect::<Vec<_>>())
+                function
+                    .apply(&values.collect::<Vec<_>>())
+                    .unwrap_or(Value::Undefined)
             }
         };
-        if let Some(Value::Text(text)) = &value {
+        if let Value::Text(text) = &value {
             budget.set(budget.get().saturating_sub(text.len()));
         }
-        value.unwrap_or(Value::Undefined)
+        value
     }
 }
 
