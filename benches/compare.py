@@ -11,6 +11,7 @@ loads:
   twin-reads, twin-patches    50 back ends read or patch 20,000 twins in turn, so each request starts a device actor
   delivered                   plain MQTT at 500 × 16, counted at one subscriber
   job, upload, tunnel         steady alone, then beside that work; work/s is its speed in twins or megabytes
+  routed                      50 × 16, with a route that reads each sender's twin and matches nothing
 """
 
 import argparse

@@ -50,6 +50,11 @@ def import_fleet(hub: DevHub) -> None:
     hub.roost("import", "-", text="\n".join(json.dumps({"id": f"d{number}"}) for number in range(TWIN_DEVICES)))
 
 
+def create_route(hub: DevHub) -> None:
+    hub.roost("endpoint", "create", "http", "unused", "--url", "http://127.0.0.1:9/")
+    hub.roost("route", "create", "north", "--endpoint-name", "unused", "--condition", "$twin.tags.site = 'north'")
+
+
 @contextmanager
 def job(hub: DevHub) -> Iterator[Work]:
     lines = (json.dumps({"id": f"job-{number}", "tags": {"fleet": "bench"}}) for number in range(JOB_DEVICES))
@@ -167,4 +172,6 @@ LOADS = {
     "delivered": Load(DELIVERED, prepare=create_plain_devices),
     "upload": Load(STEADY, beside=upload),
     "job": Load(STEADY, beside=job),
+    # The last, because its route stays.
+    "routed": Load(["publish", "-c", "50", "-w", "16"], prepare=create_route),
 }
