@@ -53,8 +53,9 @@ use roost_model::document::{
 use roost_model::pool::SharedPool;
 use roost_model::routing::HubRouting;
 use roost_model::{
-    ConnectionEpoch, ErrorCode, Identity, Limits, NodeId, PartitionId, partition_of,
+    ConnectionEpoch, ErrorCode, Identity, Limits, NodeId, PartitionId, SequenceNumber, partition_of,
 };
+use roost_partition::Gaps;
 use tokio::sync::watch;
 
 use crate::wire::Call;
@@ -419,16 +420,9 @@ impl Context {
     }
 
     /// Adds the numbers before the hub's first event to the gaps of one of its partitions.
-    pub(crate) fn with_initial_gap(
-        &self,
-        mut gaps: roost_partition::Gaps,
-    ) -> roost_partition::Gaps {
+    pub(crate) fn with_initial_gap(&self, mut gaps: Gaps) -> Gaps {
         let first = self.meta_state().first_events.get(&self.hub.id()).copied();
-        gaps.merge(
-            first
-                .map(|first| roost_model::SequenceNumber::FIRST..first)
-                .as_slice(),
-        );
+        gaps.merge(first.map(|first| SequenceNumber::FIRST..first).as_slice());
         gaps
     }
 

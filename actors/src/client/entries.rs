@@ -94,9 +94,8 @@ impl HubClient {
     /// Returns the latest ranges of event numbers that were skipped, and those before the hub's first event. Releases
     /// before 0.6 did not record theirs.
     pub async fn recorded_gaps(&self, partition: PartitionId) -> Result<Gaps, HubError> {
-        Ok(self
-            .context
-            .with_initial_gap(self.ask(partition, ReadGaps).await?))
+        let gaps = self.ask(partition, ReadGaps).await?;
+        Ok(self.context.with_initial_gap(gaps))
     }
 
     /// Runs a transaction, and returns the entity tag of the entries that it wrote.

@@ -49,8 +49,10 @@ pub struct ReportRun {
     remaining: Range<SequenceNumber>,
     /// By the id of each device whose message was seen.
     senders: BTreeMap<Box<[u8]>, Sender>,
-    /// Devices that may have counters although they have sent nothing, and where the registry has more of them.
-    silent: (Vec<DeviceId>, Option<Vec<u8>>),
+    /// Devices that may have counters, although the scan has found no message of theirs.
+    silent: Vec<DeviceId>,
+    /// Where the registry may have more of those.
+    registry_cursor: Option<Vec<u8>>,
     readings: usize,
     report: Report,
 }
@@ -94,14 +96,8 @@ impl ReportRun {
             remaining: reader.sequence_at_or_after(arrivals.start)?
                 ..reader.sequence_at_or_after(arrivals.end)?,
             senders: BTreeMap::new(),
-            silent: if query.has_increase {
-                (
-                    query.devices.clone(),
-                    query.devices.is_empty().then(Vec::new),
-                )
-            } else {
-                Default::default()
-            },
+            silent: query.devices.clone(),
+            registry_cursor: query.devices.is_empty().then(Vec::new),
             readings: 0,
             report: Report::default(),
             query,
@@ -134,7 +130,7 @@ impl ReportRun {
             return Ok(None);
         }
         self.remaining = SequenceNumber(u64::MAX)..SequenceNumber(u64::MAX);
-        if self.find_silent_counters()? {
+        if self.query.has_increase && self.find_silent_counters()? {
             return Ok(None);
         }
         for _ in 0..STEP_SENSORS {
@@ -210,23 +206,24 @@ impl ReportRun {
     /// Reads the last messages of some devices that the scan has not seen, so that a counter which has stopped sending
     /// is not left out in silence. Returns `false` if there are no more.
     fn find_silent_counters(&mut self) -> Result<bool, PartitionError> {
-        let (devices, cursor) = &mut self.silent;
-        if devices.is_empty() {
-            let Some(after) = cursor else {
+        if self.silent.is_empty() {
+            let Some(after) = &self.registry_cursor else {
                 return Ok(false);
             };
             let oldest = self.reader.oldest_enqueued_at()?.unwrap_or(Timestamp::MAX);
-            self.silent = self.reader.scan_twins(after, STEP_DEVICES, |row| {
-                let device = &row.identity().device;
-                let is_silent = !row.identity().is_module()
-                    && !self.senders.contains_key(identity::device_key(device))
-                    && row.last_message_at() >= oldest
-                    && !self.query.clip(row.in_service()).is_empty();
-                is_silent.then(|| device.clone())
-            })?;
+            (self.silent, self.registry_cursor) =
+                self.reader.scan_twins(after, STEP_DEVICES, |row| {
+                    let device = &row.identity().device;
+                    let is_silent = !row.identity().is_module()
+                        && !self.senders.contains_key(identity::device_key(device))
+                        && row.last_message_at() >= oldest
+                        && !self.query.clip(row.in_service()).is_empty();
+                    is_silent.then(|| device.clone())
+                })?;
             return Ok(true);
         }
-        for device in devices.split_off(devices.len().saturating_sub(STEP_SENSORS)) {
+        let rest = self.silent.len().saturating_sub(STEP_SENSORS);
+        for device in self.silent.split_off(rest) {
             if !self.senders.contains_key(identity::device_key(&device)) {
                 self.add_last_messages(&device)?;
             }

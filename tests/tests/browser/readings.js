@@ -101,9 +101,9 @@ module.exports = {
     await field("Step").selectOption("1h");
     await field("Devices").fill("tags.site = 'north'");
     await tab.push("Show");
-    await shows(column("Hour").first(), [`${days[0]} 00:00+09:00`]);
+    await shows(column("Hour").first(), [`${days[0]} 00:00 UTC+09:00`]);
     await tab.push("Next");
-    await shows(column("Hour").first(), [`${days[2]} 02:00+09:00`]);
+    await shows(column("Hour").first(), [`${days[2]} 02:00 UTC+09:00`]);
     const plot = tab.locator(".plot");
     const { width = 0 } = (await plot.boundingBox()) ?? {};
     await plot.dragTo(plot, { sourcePosition: { x: width * 0.5, y: 20 }, targetPosition: { x: width * 0.6, y: 20 } });

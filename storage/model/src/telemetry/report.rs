@@ -15,6 +15,7 @@ mod steps;
 mod summary;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bincode::{Decode, Encode};
 
@@ -45,7 +46,7 @@ pub struct Report {
 struct Group {
     /// By the start of each step.
     steps: BTreeMap<Timestamp, Summary>,
-    /// When a counter was in service, but has no reading before or after: the latest end, by the start of the first step.
+    /// The times for which readings may be missing: the latest end, by the start of the first step.
     gaps: BTreeMap<Timestamp, Timestamp>,
 }
 
@@ -63,6 +64,8 @@ pub enum Caveat {
     SilentCounter,
     Jump,
     BadTime,
+    /// A fall of a counter that is neither a reset nor jitter.
+    Fall,
 }
 
 /// One step of one group.
@@ -119,8 +122,7 @@ impl Report {
                         && gap_end <= step.start
                         && deleted
                             .is_none_or(|(first, last)| last < step.start || step.end <= first)
-                        && !summary.is_doubtful
-                        && summary.increase >= 0.0,
+                        && !summary.is_doubtful,
                     summary,
                 });
             }
@@ -144,6 +146,7 @@ impl Report {
                 Caveat::DeletedDevice => "messages of deleted devices are left out",
                 Caveat::SilentCounter => "counters without a reading in the range are left out",
                 Caveat::Jump => "changes of a counter by over 100 times any other are included",
+                Caveat::Fall => "falls of a counter are subtracted",
                 Caveat::BadTime => "readings may be in the wrong step, or count twice",
             };
             format!("{what}: {count}, such as one of {example}")
@@ -205,7 +208,7 @@ impl Report {
         other
             .gaps
             .into_iter()
-            .for_each(|(step, end)| group.add_gap(step, end));
+            .for_each(|(step, end)| group.extend_gap(step, end));
         self.rows -= group.steps.len();
         for (time, summary) in other.steps {
             group.steps.entry(time).or_default().merge(&summary);
@@ -216,7 +219,14 @@ impl Report {
 }
 
 impl Group {
-    fn add_gap(&mut self, step: Timestamp, end: Timestamp) {
+    fn add_gap(&mut self, query: &ReadingQuery, times: Range<Timestamp>) {
+        let times = query.clip(times);
+        if !times.is_empty() {
+            self.extend_gap(query.step_at(times.start).start, times.end);
+        }
+    }
+
+    fn extend_gap(&mut self, step: Timestamp, end: Timestamp) {
         let latest = self.gaps.entry(step).or_default();
         *latest = end.max(*latest);
     }

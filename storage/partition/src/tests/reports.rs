@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use roost_model::body::Decoders;
 use roost_model::telemetry::{Aggregate, Caveat, Measurement, ReadingQuery, Source};
-use roost_model::{DeviceId, Status, Timestamp};
+use roost_model::{DeviceId, Level, Status, Timestamp};
 
 use super::support::{PARTITION, Replica, id, one_shot, update};
 use crate::{Gaps, ReportRun, UpdateIdentity};
@@ -14,11 +14,12 @@ const DAY: Duration = Duration::from_hours(24);
 #[test]
 fn a_counter_that_is_silent_in_the_range_is_interpolated_or_named() {
     let mut replica = Replica::new();
+    replica.level = Level::V0_8;
     let partitions = PARTITION.0 + 1;
     let mut names = (0..)
         .map(|number| format!("d{number}"))
         .filter(|it| roost_model::partition_of(&id(it).device, partitions) == PARTITION);
-    let [steady, silent, lamp] = [(); 3].map(|()| replica.create(&names.next().unwrap()));
+    let [steady, silent, retired, lamp] = [(); 4].map(|()| replica.create(&names.next().unwrap()));
     let start = replica.now;
     let day = |number: u32| start.saturating_add(number * DAY);
     let send = |replica: &mut Replica, number, messages: &[_]| {
@@ -34,6 +35,11 @@ fn a_counter_that_is_silent_in_the_range_is_interpolated_or_named() {
         ],
     );
     send(&mut replica, 2, &[one_shot(&silent, "offline")]);
+    send(&mut replica, 3, &[one_shot(&retired, r#"{"kwh":7}"#)]);
+    replica.update(UpdateIdentity {
+        status: Status::Disabled,
+        ..update(&retired)
+    });
     for number in 10..=11 {
         send(
             &mut replica,
@@ -73,16 +79,7 @@ fn a_counter_that_is_silent_in_the_range_is_interpolated_or_named() {
     );
     assert_eq!(report(&replica, &[&silent.identity.device]), (vec![], 1));
 
-    println!("a device that was disabled before the range is not missed");
-    replica.now = day(5);
-    replica.update(UpdateIdentity {
-        status: Status::Disabled,
-        ..update(&silent)
-    });
-    assert_eq!(report(&replica, &[]), (vec![(1.0, true)], 0));
-
-    println!("its next reading fills the gap");
-    replica.update(update(&silent));
+    println!("its next reading fills the gap, and the disabled device is not missed");
     send(&mut replica, 21, &[one_shot(&silent, r#"{"kwh":300}"#)]);
     assert_eq!(report(&replica, &[]), (vec![(11.0, true)], 0));
 }

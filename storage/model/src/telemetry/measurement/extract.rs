@@ -122,8 +122,9 @@ impl Measurement {
             let Some(captures) = source.match_topic(&message.payload) else {
                 continue;
             };
-            let own = |path| with_device(path, message.payload.device);
-            let (path, sensor, time) = (own(&source.path), own(&source.sensor), own(&source.time));
+            let fill = |path| with_device(path, message.payload.device);
+            let (path, sensor, time) =
+                (fill(&source.path), fill(&source.sensor), fill(&source.time));
             let is_last = index + 1 == self.sources.len();
             select(&Place::of_body(&message.body), &path, &mut |place| {
                 let (address, operands) =
@@ -385,11 +386,7 @@ fn mark_conflicts(readings: &mut Vec<SensorReading>) {
     if readings.is_sorted_by(|left, right| left.source == right.source) {
         return;
     }
-    // Another source may read what is in an array or object.
-    let is_nested = |it: &SensorReading| it.value == Err(InvalidReading::Nested);
-    if !readings.iter().all(is_nested) {
-        readings.retain(|it| !is_nested(it));
-    }
+    remove_nested(readings);
     let mut first = BTreeMap::new();
     readings.retain_mut(|it| {
         let Ok(value) = it.value else { return true };
@@ -401,6 +398,14 @@ fn mark_conflicts(readings: &mut Vec<SensorReading>) {
         }
         source == it.source || earlier != value
     });
+}
+
+/// Removes the arrays and objects from the readings of several sources, because another source may read what is in them.
+fn remove_nested(readings: &mut Vec<SensorReading>) {
+    let is_nested = |it: &SensorReading| it.value == Err(InvalidReading::Nested);
+    if !readings.iter().all(is_nested) {
+        readings.retain(|it| !is_nested(it));
+    }
 }
 
 /// Shifts the times of each sensor whose clock is ahead, so that its newest reading has the time of arrival. Readings

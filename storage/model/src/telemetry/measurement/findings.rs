@@ -19,6 +19,8 @@ const MAX_MEMBERS: usize = 32;
 const MAX_VALUES: usize = 2048;
 /// A message whose time is this much before its arrival was probably buffered.
 const MAX_DELAY: Duration = Duration::from_mins(15);
+/// A number that would be an older Unix time is more likely a counter.
+const MAX_UNIX_AGE: Duration = Duration::from_hours(2 * 366 * 24);
 /// The keys that usually name a sensor, besides those that end in `id`.
 const SENSOR_KEYS: [&str; 7] = [
     "id", "sensor", "channel", "address", "meter", "serial", "sn",
@@ -73,32 +75,48 @@ pub(super) struct Inspection {
 
 /// Returns the scalars in the objects around a value, the nearest first.
 pub(super) fn neighbours<'v>(place: &Place<'_, 'v>) -> Vec<Neighbour<'v>> {
+    let mut all = Vec::from_iter(place.outwards().flat_map(scalars_in));
+    all.retain(|it| !std::ptr::eq(it.value, place.value));
+    all
+}
+
+/// Returns the scalars in the objects beside those around a value, such as `meta.time` for `data.level`.
+fn distant_neighbours<'v>(place: &Place<'_, 'v>) -> Vec<Neighbour<'v>> {
     let mut all = Vec::new();
-    for object in place.outwards() {
-        let steps = object.outwards().map_while(|it| match it.step {
-            Step::Key(key) => Some(format!("{key}.")),
-            _ => None,
-        });
-        let prefix = steps.fold(String::new(), |inner, outer| outer + &inner);
-        let is_in_array = object
-            .outwards()
-            .any(|it| matches!(it.step, Step::Item | Step::Position(_)));
-        let members = object
-            .value
-            .as_object()
-            .into_iter()
-            .flatten()
-            .take(MAX_MEMBERS);
-        let scalars = members
-            .filter(|(_, it)| !it.is_array() && !it.is_object() && !std::ptr::eq(*it, place.value));
-        all.extend(scalars.map(|(key, value)| Neighbour {
-            path: format!("{prefix}{key:.128}"),
-            key,
-            value,
-            is_in_array,
-        }));
+    for (inner, outer) in place.outwards().zip(place.outwards().skip(1)) {
+        // The objects beside one that `{sensor}` has matched are other sensors.
+        let members = outer.value.as_object().filter(|_| !inner.is_scope());
+        for (key, value) in members.into_iter().flatten().take(MAX_MEMBERS) {
+            if value.is_object() && !std::ptr::eq(value, inner.value) && all.len() < MAX_MEMBERS {
+                all.extend(scalars_in(&outer.child(Step::Key(key), value)));
+            }
+        }
     }
     all
+}
+
+fn scalars_in<'v>(object: &Place<'_, 'v>) -> Vec<Neighbour<'v>> {
+    let steps = object.outwards().map_while(|it| match it.step {
+        Step::Key(key) => Some(format!("{key}.")),
+        _ => None,
+    });
+    let prefix = steps.fold(String::new(), |inner, outer| outer + &inner);
+    let is_in_array = object
+        .outwards()
+        .any(|it| matches!(it.step, Step::Item | Step::Position(_)));
+    let members = object
+        .value
+        .as_object()
+        .into_iter()
+        .flatten()
+        .take(MAX_MEMBERS);
+    let scalars = members.filter(|(_, it)| !it.is_array() && !it.is_object());
+    Vec::from_iter(scalars.map(|(key, value)| Neighbour {
+        path: format!("{prefix}{key:.128}"),
+        key,
+        value,
+        is_in_array,
+    }))
 }
 
 /// Returns the path of the nearest member that is named like a time. Outside arrays, it must be one that needs no zone.
@@ -130,10 +148,20 @@ impl Inspection {
                 switch(place.value).map_or(Finding::Number, |_| Finding::Switch),
             );
         }
-        let around = neighbours(place);
+        let (around, distant) = (neighbours(place), distant_neighbours(place));
         if !reading.clock.is_own() {
-            self.add_times(source, &around, reading, now);
+            let other = around
+                .iter()
+                .find(|it| it.is_in_array && is_text_time(it.value));
+            let time = nearest_time(&around, now).or(other.map(|it| it.path.as_str()));
+            if let Some(path) = time.filter(|it| *it != source.time) {
+                self.note(index, Finding::UnusedTime(path.to_owned()));
+            }
+            for neighbour in around.iter().chain(&distant) {
+                self.add_time(neighbour, reading, now);
+            }
         }
+        let ids = distant.into_iter().filter(|it| is_id(it.key));
         let is_used = |it: &Neighbour<'_>| {
             [&source.sensor, &source.time].contains(&&it.path)
                 || source.path.contains(&format!("[{}=", it.key))
@@ -141,7 +169,7 @@ impl Inspection {
                     .iter()
                     .any(|formula| formula.as_str().contains(&format!(".{}", it.key)))
         };
-        for neighbour in around.into_iter().filter(|it| !is_used(it)) {
+        for neighbour in around.into_iter().chain(ids).filter(|it| !is_used(it)) {
             let text =
                 text_of(neighbour.value).filter(|it| it.len() <= Measurement::MAX_SENSOR_BYTES);
             let is_id = is_id(neighbour.key);
@@ -162,36 +190,23 @@ impl Inspection {
         }
     }
 
-    /// Looks for a time around a reading that has that of its arrival.
-    fn add_times(
-        &mut self,
-        source: &Source,
-        around: &[Neighbour<'_>],
-        reading: &SensorReading,
-        now: Timestamp,
-    ) {
-        let other = around
-            .iter()
-            .find(|it| it.is_in_array && is_text_time(it.value));
-        let time = nearest_time(around, now).or(other.map(|it| it.path.as_str()));
-        if let Some(path) = time.filter(|it| *it != source.time) {
-            self.note(reading.source, Finding::UnusedTime(path.to_owned()));
-        }
-        for it in around
-            .iter()
-            .filter(|it| is_text_time(it.value) || is_like_time(it.key))
-        {
-            let own = OwnTime::read(it.value, None, now);
-            let max_delay = match own.clock {
-                Clock::Own => MAX_DELAY,
-                Clock::WithoutZone => MAX_SENSOR_LEAD,
-                _ => continue,
-            };
-            let key = (reading.source, reading.sensor.clone(), it.path.clone());
-            let (times, is_late) = self.times.entry(key).or_default();
-            times.push(own.time);
-            *is_late |= now.since(own.time) > max_delay;
-        }
+    /// Records a neighbour of a reading that has the time of its arrival, if that neighbour is a time.
+    fn add_time(&mut self, neighbour: &Neighbour<'_>, reading: &SensorReading, now: Timestamp) {
+        let own = OwnTime::read(neighbour.value, None, now);
+        let delay = now.since(own.time);
+        let max_delay = match own.clock {
+            Clock::Own if delay < MAX_UNIX_AGE || is_text_time(neighbour.value) => MAX_DELAY,
+            Clock::WithoutZone => MAX_SENSOR_LEAD,
+            _ => return,
+        };
+        let key = (
+            reading.source,
+            reading.sensor.clone(),
+            neighbour.path.clone(),
+        );
+        let (times, is_late) = self.times.entry(key).or_default();
+        times.push(own.time);
+        *is_late |= delay > max_delay;
     }
 
     /// Examines the readings of one message, which are sorted by time.
@@ -260,23 +275,14 @@ fn is_text_time(value: &Value) -> bool {
         .is_some_and(|it| Timestamp::parse_iso(it).is_ok())
 }
 
-/// Returns whether a key is such as `measuredAt` or `sample_time`. A counter can be as large as a Unix time.
-fn is_like_time(key: &str) -> bool {
-    let start = key.rfind(|it: char| !it.is_lowercase()).unwrap_or(0);
-    let word = key[start..].trim_start_matches(['_', '-']);
-    is_time_member(word)
-        || ["at", "t", "date", "datetime", "epoch"]
-            .iter()
-            .any(|it| it.eq_ignore_ascii_case(word))
-}
-
-/// Returns whether a key is one of [`SENSOR_KEYS`], or ends in an `id` that is not the end of a word such as `grid`.
+/// Returns whether a key is one of [`SENSOR_KEYS`], or ends in `eui`, or in an `id` that is not the end of a word such as `grid`.
 fn is_id(key: &str) -> bool {
     let lower = key.to_lowercase();
     SENSOR_KEYS.contains(&lower.as_str())
         || ["Id", "ID", "_id", "-id"]
             .iter()
             .any(|end| key.ends_with(end))
+        || lower.ends_with("eui")
         || lower.ends_with("id") && lower.len() > "liquid".len()
 }
 

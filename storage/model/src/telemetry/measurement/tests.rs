@@ -160,7 +160,7 @@ fn values_are_converted_and_checked() {
         ("850", "=OutOfRange(85.2)"),
         ("nan", "=Null"),
         (r#""err""#, r#"=NotANumber("\"err\"")"#),
-        ("{}", ""),
+        ("{}", "=Nested"),
     ] {
         assert_eq!(
             read(&tenths, "", &format!(r#"{{"t":{value},"tx":1}}"#)),

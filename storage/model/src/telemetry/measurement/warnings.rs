@@ -122,7 +122,13 @@ fn check_times(source: &Source, summary: &SourceSummary, warn: &mut Warn<'_>) {
         "--path {} --time ",
         quoted(&source.path.replace(EACH_POSITION, "[*]"))
     );
-    if let Some(path) = unused {
+    if let Some(path) = unused.filter(|_| has_times) {
+        // `--time` would only move the doubt to the other readings.
+        let text = format!(
+            "has its time in {time} or in {path}: that needs two sources, of which the first has a when such as is_defined($item.{time})"
+        );
+        warn(true, &text, "");
+    } else if let Some(path) = unused {
         let start = if has_positions { &as_series } else { "--time " };
         warn(
             true,

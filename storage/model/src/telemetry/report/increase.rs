@@ -23,6 +23,8 @@ pub(super) struct Counter {
     pub(super) outliers: Vec<Timestamp>,
     /// The end of a rise that is far larger and faster than any other, as when a meter is replaced.
     pub(super) jump: Option<Timestamp>,
+    /// The start of each fall that is no reset, but exceeds every rise and so is no jitter either.
+    pub(super) falls: Vec<Timestamp>,
 }
 
 /// The change of a counter between two readings. A small fall is negative, so that jitter cancels.
@@ -33,7 +35,7 @@ pub(super) struct Rise {
     pub(super) amount: f64,
     /// Whether the counter has begun again, so that `amount` is its new value.
     pub(super) is_reset: bool,
-    /// Whether it is a reset or a jump, or passes an outlier that may be a reset.
+    /// Whether it is a reset, a jump or a large fall, or passes an outlier that may be a reset.
     pub(super) is_doubtful: bool,
 }
 
@@ -57,6 +59,11 @@ impl Counter {
             rises[outlier.rise].is_doubtful |=
                 has_reset || outlier.distance <= OUTLIER_FACTOR * largest;
         }
+        let mut falls = Vec::new();
+        for fall in rises.iter_mut().filter(|it| -it.amount > largest) {
+            fall.is_doubtful = true;
+            falls.push(fall.times.start);
+        }
         let jump = find_jump(&rises).map(|index| {
             rises[index].is_doubtful = true;
             rises[index].times.end
@@ -65,6 +72,7 @@ impl Counter {
             rises,
             outliers: outliers.into_iter().map(|it| it.time).collect(),
             jump,
+            falls,
         }
     }
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use super::query::{GroupKey, ReadingQuery};
 use super::sensor::{Reading, Sensor};
-use super::{Caveat, Report};
+use super::{Caveat, Group, Report};
 use crate::body::Unreadable;
 use crate::id::DeviceId;
 use crate::telemetry::{InvalidReading, SensorReading};
@@ -21,6 +21,7 @@ pub struct DeviceReadings {
     /// From the device's creation until it was disabled. Its counters are expected to have readings meanwhile.
     in_service: Range<Timestamp>,
     sensors: BTreeMap<String, Sensor>,
+    has_unreadable: bool,
 }
 
 impl DeviceReadings {
@@ -40,6 +41,7 @@ impl DeviceReadings {
             device,
             in_service,
             sensors: BTreeMap::new(),
+            has_unreadable: false,
         }
     }
 
@@ -51,6 +53,7 @@ impl DeviceReadings {
         readings: Result<Vec<SensorReading>, &Unreadable>,
         report: &mut Report,
     ) -> usize {
+        self.has_unreadable |= readings.is_err();
         let readings = readings.unwrap_or_else(|cause| {
             report.note(Caveat::UnreadableMessage, 1, || {
                 format!("{}: {cause}", self.device)
@@ -63,6 +66,10 @@ impl DeviceReadings {
                 self.note_fault(query, &reading, report);
             } else if !query.has_increase {
                 continue;
+            }
+            if reading.time < self.in_service.start {
+                // The counter is older than its device.
+                self.in_service.start = Timestamp::NEVER;
             }
             let valid = Reading::of(&reading);
             // A counter whose readings are all invalid is missing from its group.
@@ -101,8 +108,14 @@ impl DeviceReadings {
         query: &ReadingQuery,
         report: &mut Report,
     ) -> Result<bool, String> {
+        let has_unreadable = std::mem::take(&mut self.has_unreadable);
         let Some((name, sensor)) = self.sensors.pop_first() else {
-            return Ok(false);
+            // If none of its messages can be read, the device may have readings at any time.
+            let mut group = Group::default();
+            if has_unreadable {
+                group.add_gap(query, Timestamp::NEVER..self.in_service.end);
+            }
+            return report.add(self.group.clone(), group).map(|()| false);
         };
         let group = sensor.summarize(query, (&self.device, &self.in_service), report)?;
         let mut key = self.group.clone();

@@ -106,6 +106,16 @@ impl Sensor {
                 .try_for_each(|rise| steps.add_rise(rise))?;
             note(Caveat::Outlier, "", counter.outliers);
             note(Caveat::Jump, "", Vec::from_iter(counter.jump));
+            let negative = steps.mark_negative();
+            note(
+                Caveat::Fall,
+                "",
+                if counter.falls.is_empty() {
+                    negative
+                } else {
+                    counter.falls
+                },
+            );
             steps.add_gaps(&readings, in_service);
             let is_missing = is_silent && !steps.group.gaps.is_empty();
             report.note(Caveat::SilentCounter, is_missing.into(), || {
@@ -152,22 +162,27 @@ impl SensorSteps<'_> {
         Ok(())
     }
 
+    /// Returns the starts of the steps with a negative increase, which other sensors would hide in their group.
+    fn mark_negative(&mut self) -> Vec<Timestamp> {
+        let negative = self
+            .group
+            .steps
+            .iter_mut()
+            .filter(|(_, it)| it.increase < 0.0);
+        Vec::from_iter(negative.map(|(start, summary)| {
+            summary.is_doubtful = true;
+            self.query.times.start.max(*start)
+        }))
+    }
+
     /// Records when a counter was in service before its first reading and after its last.
     fn add_gaps(&mut self, readings: &[Reading], in_service: &Range<Timestamp>) {
         let gaps = match readings.first().zip(readings.last()) {
-            // Readings from before the device's creation show that the counter is older.
-            Some((first, last)) if first.time < in_service.start => {
-                [Timestamp::NEVER..first.time, last.time..in_service.end]
-            }
             Some((first, last)) => [in_service.start..first.time, last.time..in_service.end],
             None => [in_service.clone(), Range::default()],
         };
-        for gap in gaps.map(|gap| self.query.clip(gap)) {
-            if !gap.is_empty() {
-                self.group
-                    .add_gap(self.query.step_at(gap.start).start, gap.end);
-            }
-        }
+        gaps.into_iter()
+            .for_each(|gap| self.group.add_gap(self.query, gap));
     }
 }
 

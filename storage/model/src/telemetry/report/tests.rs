@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::body::Decoders;
+use crate::body::{Decoders, Unreadable};
 use crate::id::DeviceId;
 use crate::limits::Limits;
 use crate::telemetry::Fields;
@@ -130,6 +130,17 @@ fn a_counter_survives_outliers_jitter_resets_and_gaps() {
             "50002? 1",
         ),
         (&[(0, 50000.0), (24, 50010.0), (49, 46000.0)], "10 -4010?"),
+        (
+            &[
+                (0, 1000.0),
+                (6, 1006.0),
+                (12, 990.0),
+                (18, 996.0),
+                (21, 1002.0),
+                (24, 1008.0),
+            ],
+            "8?",
+        ),
         // The 0 may be a daily reset.
         (
             &[(0, 0.0), (8, 5.0), (24, 10.0), (25, 0.0), (49, 11.0)],
@@ -148,6 +159,7 @@ fn a_counter_without_readings_makes_its_group_incomplete_while_it_is_in_service(
         ((150, 5.0), at(0)..Timestamp::MAX, [false; 3], 1),
         ((-100, 5.0), at(-200)..Timestamp::MAX, [false; 3], 1),
         ((30, f64::NAN), at(0)..Timestamp::MAX, [false; 3], 1),
+        ((30, f64::NAN), at(100)..Timestamp::MAX, [false; 3], 1),
         ((150, 5.0), at(100)..Timestamp::MAX, [true; 3], 0),
         ((-100, 5.0), at(-200)..at(-1), [true; 3], 0),
         ((-100, 5.0), at(-200)..at(1), [false, true, true], 1),
@@ -172,6 +184,50 @@ fn a_counter_without_readings_makes_its_group_incomplete_while_it_is_in_service(
             (expected.into(), silent),
             "{reading:?} {in_service:?}"
         );
+    }
+}
+
+#[test]
+fn other_counters_do_not_hide_one_that_falls() {
+    let query = by_day_and_site();
+    let falling = vec![(0, 1000.0), (24, 1050.0), (49, 1030.0), (73, 1080.0)];
+    let report = evaluate(
+        &query,
+        &[("a", vec![(0, 0.0), (73, 730.0)]), ("a", falling)],
+    );
+    assert_eq!(completeness(&report, &query), [true, false, true]);
+    assert_eq!(report.count(Caveat::Fall), 1);
+}
+
+#[test]
+fn a_device_with_only_unreadable_messages_makes_its_group_incomplete() {
+    let query = ReadingQuery {
+        by: Vec::new(),
+        ..by_day_and_site()
+    };
+    let (needed, tags) = (
+        query.needed_times(),
+        Patch::new(Default::default(), &Limits::default()).unwrap(),
+    );
+    let sent = [(0, 0.0), (73, 73.0)];
+    for readable in [0, sent.len()] {
+        let mut report = evaluate(&query, &[("a", sent.into())]);
+        let mut device = DeviceReadings::new(
+            &query,
+            DeviceId::parse("e").unwrap(),
+            at(100)..NOW,
+            tags.view(),
+        );
+        device.add((&query, &needed), Err(&Unreadable::Binary), &mut report);
+        for reading in &sent[..readable] {
+            device.add(
+                (&query, &needed),
+                Ok(readings_in(&query, NOW, &body(reading))),
+                &mut report,
+            );
+        }
+        while device.summarize_next(&query, &mut report).unwrap() {}
+        assert_eq!(completeness(&report, &query), [readable > 0; 3]);
     }
 }
 

@@ -46,7 +46,7 @@ interface Props {
 /** Names a step in the report's zone. A time of day keeps its offset, because an hour can occur twice. */
 function stepName(time: string, step: string): string {
   const { characters = 19 } = STEPS.get(step) ?? {};
-  return time.slice(0, characters).replace("T", " ") + (characters > 10 ? time.slice(19) : "");
+  return time.slice(0, characters).replace("T", " ") + (characters > 10 ? ` UTC${time.slice(19).replace("Z", "")}` : "");
 }
 
 const format = ({ measurement, unit }: Report, aggregate: Aggregate, value?: number): string =>
@@ -82,6 +82,7 @@ function ReportChart({ report, step }: Props): Content {
   // As many labels as fit on a phone. Those with a time of day are wider.
   const shares = length < DAY ? [0.25, 0.75] : [0.17, 0.5, 0.83];
   const labelled = new Set(shares.flatMap((share) => starts[Math.floor(share * starts.length)] ?? []));
+  const hint = lines ? "Drag to zoom. The legend has the value of each last step" : "Drag to zoom";
   return (
     <Chart
       title={`${measurement} · ${AGGREGATES[aggregate]}`}
@@ -89,7 +90,7 @@ function ReportChart({ report, step }: Props): Content {
       points={points}
       range={{ from: first - length / 2, to: last + length / 2 }}
       value={plural(starts.length, STEPS.get(step)?.label.toLowerCase() ?? "step")}
-      note={groups.length > MOST_LINES ? `${MOST_LINES} of ${plural(groups.length, "group")} drawn` : "Drag to zoom"}
+      note={groups.length > MOST_LINES ? `${MOST_LINES} of ${plural(groups.length, "group")} drawn` : hint}
       format={(value) => format(report, aggregate, value)}
       longestGap={1.5 * length}
       timeLabels={[...labelled].map((time) => ({ time: Date.parse(time), label: stepName(time, step).slice(0, 16) }))}
@@ -117,8 +118,8 @@ function Rows({ report, step }: Props): VNode {
     <Card title="Rows" note={`${plural(rows.length, "row")}, in the time zone ${timeZone}`}>
       {incomplete > 0 && (
         <Notice tone="info" title={`${plural(incomplete, "row")} ${incomplete > 1 ? "are" : "is"} incomplete`}>
-          A step is incomplete if it has not ended, is cut by the range, or has expired messages, bad times or readings
-          of deleted devices.
+          A step is incomplete if it has not ended, is cut by the range, or has expired or unreadable messages, bad times
+          or readings of deleted devices.
           {hasIncrease && " It is also incomplete if a counter was reset, has jumped, or lacks a reading before or after the step."}
         </Notice>
       )}

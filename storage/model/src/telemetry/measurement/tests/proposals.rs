@@ -170,47 +170,67 @@ fn proposals_keep_uuids_apart_and_guess_no_sensor() {
     );
 }
 
+/// Returns the options that the preview of a source advises for a device's bodies.
+fn advice(source: &str, bodies: impl IntoIterator<Item = Value>) -> Vec<String> {
+    let query = PreviewQuery::new("gas", measurement(&[source]), None);
+    let mut preview = MeasurementPreview::new(&query);
+    let messages = Vec::from_iter(
+        bodies
+            .into_iter()
+            .map(|it| (NOW, record("d", "", &it.to_string()))),
+    );
+    preview.add_device(
+        &query,
+        &DeviceId::parse("d").unwrap(),
+        &messages,
+        &Decoders::default(),
+    );
+    let warnings = preview.warnings(&query.measurement).into_iter();
+    warnings
+        .filter(|it| it.is_blocking)
+        .map(|it| it.options)
+        .collect()
+}
+
 #[test]
 fn a_time_under_any_name_causes_a_warning_if_messages_were_buffered() {
-    let (old, local) = (
-        json!([1_600_000_000, 1_600_003_600]),
-        json!(["2020-05-01T00:00:00", "2020-05-01T01:00:00"]),
-    );
-    for (key, values, is_buffered) in [
-        ("measuredAt", &old, true),
-        ("Time", &local, true),
-        (
-            "Time",
-            &json!(["2023-11-14T14:13:00", "2023-11-14T14:13:10"]),
-            false,
-        ),
-        ("sentAt", &json!([1_699_999_990, 1_699_999_995]), false),
-        ("bootTime", &json!([1_600_000_000, 1_600_000_000]), false),
-        ("uptime", &old, false),
+    for (values, is_buffered) in [
+        (json!([1_690_000_000, 1_690_003_600]), true),
+        (json!(["2020-05-01T00:00:00", "2020-05-01T01:00:00"]), true),
+        // A local time, a recent time, the last restart, and a counter.
+        (json!(["2023-11-14T14:13:00", "2023-11-14T14:13:10"]), false),
+        (json!([1_699_999_990, 1_699_999_995]), false),
+        (json!([1_690_000_000, 1_690_000_000]), false),
+        (json!([1_234_567_890, 1_234_567_900]), false),
     ] {
-        let query = PreviewQuery::new("gas", measurement(&["|gas"]), None);
-        let mut preview = MeasurementPreview::new(&query);
-        let messages = [0, 1].map(|index| {
-            (
-                NOW,
-                record("d", "", &json!({"gas": 1, key: values[index]}).to_string()),
-            )
-        });
-        preview.add_device(
-            &query,
-            &DeviceId::parse("d").unwrap(),
-            &messages,
-            &Decoders::default(),
-        );
-        let options = Vec::from_iter(
-            preview
-                .warnings(&query.measurement)
-                .into_iter()
-                .map(|it| it.options),
-        );
+        let beside = [0, 1].map(|index| json!({"gas": 1, "x": values[index]}));
         assert_eq!(
-            options,
-            Vec::from_iter(is_buffered.then(|| format!("--time {key}")))
+            advice("|gas", beside),
+            Vec::from_iter(is_buffered.then_some("--time x"))
+        );
+        let apart = [0, 1].map(|index| json!({"data": {"gas": 1}, "meta": {"x": values[index]}}));
+        assert_eq!(
+            advice("|data.gas", apart),
+            Vec::from_iter(is_buffered.then_some("--time meta.x"))
         );
     }
+    let mixed = [("ts", 0), ("x", 1), ("x", 2)]
+        .map(|(key, second)| json!({"gas": 1, key: 1_690_000_000 + second}));
+    assert_eq!(advice("|gas||ts", mixed), [""]);
+}
+
+#[test]
+fn an_id_in_another_object_may_name_the_sensors() {
+    let bodies =
+        |ids: [&str; 4]| ids.map(|id| json!({"deviceInfo": {"devEui": id}, "object": {"gas": 1}}));
+    let alternating = bodies(["aa", "bb", "aa", "bb"]);
+    assert_eq!(
+        advice("|object.gas", alternating.clone()),
+        ["--sensor deviceInfo.devEui"]
+    );
+    assert_eq!(
+        advice("|object.gas|deviceInfo.devEui", alternating),
+        [""; 0]
+    );
+    assert_eq!(advice("|object.gas", bodies(["aa"; 4])), [""; 0]);
 }
