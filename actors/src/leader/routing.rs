@@ -20,6 +20,8 @@ mod forward;
 mod handover;
 mod legacy_format;
 mod losses;
+mod notifications;
+mod notify;
 mod pages;
 mod peers;
 mod resend;

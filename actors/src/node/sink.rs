@@ -23,6 +23,9 @@ pub use report::{Finding, Outcome, Report, Step};
 /// The `opType` of an alarm that was raised and cleared while its Alertmanager was unreachable. No stored event has it.
 pub const ALARM_MISSED: &str = "alarmMissed";
 
+/// The `opType` of an alarm that is sent to people because it is still open. No stored event has it.
+pub const ALARM_OPEN: &str = "alarmOpen";
+
 /// Alertmanager resolves an alert that is not sent again within this time. It spans a restart of the hub, and the
 /// longest round of a route worker.
 pub const ALERT_LIFETIME: Duration = Duration::from_secs(15 * 60);

@@ -66,6 +66,9 @@ pub impl HubClient {
         {
             self.require_level(Level::V0_8, "readings in endpoints")?;
         }
+        if document.endpoints.all().any(|(kind, _)| kind.notifies()) {
+            self.require_level(Level::V0_8, "endpoints for mail and chat")?;
+        }
         stored
             .revise(document, self.now(), self.level())
             .and_then(|revised| check_endpoints(self, &revised.document).map(|()| revised))

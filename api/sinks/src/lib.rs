@@ -14,6 +14,7 @@
 //! | `influxdb` | `influxdb` | the point's time |
 //! | `nats` | `nats` | `Nats-Msg-Id` |
 //! | `alertmanager` | `alertmanager` | the alert's labels |
+//! | `mail`, `chat` | `mail`, `chat` | its reader |
 //!
 //! Each module parses the routing document's [`Endpoint`] into its own `Settings`. An endpoint's server is not trusted:
 //! its responses are limited in size (`metered`, `http`) before they are decoded.
@@ -22,6 +23,7 @@ mod alertmanager;
 mod allocation;
 mod amqp;
 mod batching;
+mod chat;
 mod config;
 mod dial;
 mod failure;
@@ -31,9 +33,11 @@ mod http;
 mod influxdb;
 mod invalid;
 mod kafka;
+mod mail;
 mod metered;
 mod mqtt;
 mod nats;
+mod notice;
 mod oidc;
 mod otlp;
 mod postgresql;
@@ -87,6 +91,8 @@ enum Settings {
     Influxdb(influxdb::Settings),
     Nats(nats::Settings),
     Alertmanager(alertmanager::Settings),
+    Mail(Box<mail::Settings>),
+    Chat(Box<chat::Settings>),
 }
 
 impl Sinks {
@@ -113,6 +119,8 @@ impl Sinks {
         tls::check(endpoint)?;
         Ok(match kind {
             Alertmanager => Settings::Alertmanager(alertmanager::Settings::parse(endpoint)?),
+            Mail => Settings::Mail(Box::new(mail::Settings::parse(endpoint)?)),
+            Chat => Settings::Chat(Box::new(chat::Settings::parse(endpoint)?)),
             Http => Settings::Webhook(webhook::Settings::parse(endpoint)?),
             Kafka => Settings::Kafka(Box::new(kafka::Settings::parse(endpoint)?)),
             Objects | StorageContainers => {
@@ -139,6 +147,8 @@ impl Sinks {
         let opening: BoxFuture<'_, _> = match settings {
             Settings::Webhook(settings) => return settings.connect(destination, dialer),
             Settings::Alertmanager(settings) => return settings.connect(destination, dialer, hub),
+            Settings::Mail(settings) => return Ok(settings.connect(destination, dialer)),
+            Settings::Chat(settings) => return settings.connect(destination, dialer),
             Settings::Influxdb(settings) => return settings.connect(dialer),
             Settings::Kafka(settings) => Box::pin(settings.connect(destination, dialer)),
             Settings::Files(settings) => {

@@ -117,7 +117,8 @@ impl Test<'_> {
         let confinement = self.confinement;
         let report = &mut self.report;
         match settings {
-            Settings::Webhook(_) => {
+            Settings::Mail(settings) => Box::pin(settings.probe(&destination.hub, dialer, report)),
+            Settings::Webhook(_) | Settings::Chat(_) => {
                 let reason =
                     "a webhook checks the path and the credentials only when it gets a request";
                 report.skip(Step::Login, reason);
@@ -190,6 +191,8 @@ fn transport(settings: &Settings) -> Transport {
         Settings::Influxdb(settings) => settings.transport(),
         Settings::Nats(settings) => settings.transport(),
         Settings::Alertmanager(settings) => settings.transport(),
+        Settings::Mail(settings) => settings.transport(),
+        Settings::Chat(settings) => settings.transport(),
     }
 }
 

@@ -14,7 +14,8 @@ use utoipa::ToSchema;
 #[serde(rename_all = "camelCase")]
 pub struct Routing {
     /// A list for each kind: `eventHubs`, `serviceBusQueues`, `serviceBusTopics`, `storageContainers`, `http`,
-    /// `kafka`, `postgresql`, `mqtt`, `amqp`, `nats`, `influxdb`, `objects`, and `alertmanager` unless it is empty.
+    /// `kafka`, `postgresql`, `mqtt`, `amqp`, `nats`, `influxdb`, `objects`, and unless they are empty `alertmanager`,
+    /// `mail` and `chat`.
     #[serde(default)]
     pub endpoints: BTreeMap<String, Vec<Endpoint>>,
     #[serde(default)]

@@ -27,7 +27,10 @@ mod worker;
 pub use crate::body::{escaped_units, replace_lone_surrogates};
 pub use crate::condition::{Condition, InvalidCondition, Place, Subject, Truth, TwinUse};
 pub use document::{InvalidRouting, Routing};
-pub use endpoint::{ConnectionParts, Encoding, Endpoint, EndpointType, FileSettings};
+pub use endpoint::{
+    ChatFormat, ConnectionParts, Encoding, Endpoint, EndpointType, FileSettings, LABEL_KEY,
+    RECIPIENTS_KEY, Schedule,
+};
 pub use endpoint_lists::Endpoints;
 pub use intent::SYSTEM_NAMES;
 pub(crate) use intent::describe_mistake;

@@ -74,6 +74,8 @@ pub(crate) struct ApplyRules {
 
     /// Enqueue times and the times of last messages follow a clock that was set back.
     pub(crate) follows_clock: bool,
+    /// An alarm whose event is late stores the time of that event.
+    pub(crate) times_alarm_events: bool,
 }
 
 impl ApplyRules {
@@ -85,6 +87,7 @@ impl ApplyRules {
         let since_0_5 = level.0 >= Level::V0_5.0;
         let since_0_6 = level.0 >= Level::V0_6.0;
         let since_0_7 = level.0 >= Level::V0_7.0;
+        let since_0_8 = level.0 >= Level::V0_8.0;
         Self {
             level,
 
@@ -119,7 +122,8 @@ impl ApplyRules {
             enforces_revocations: since_0_7,
             has_digest: since_0_7,
 
-            follows_clock: level.0 >= Level::V0_8.0,
+            follows_clock: since_0_8,
+            times_alarm_events: since_0_8,
         }
     }
 }

@@ -181,6 +181,8 @@ async function createEveryKind({ address }) {
     nats: { URL: `nats://${address}`, Subject: "iot.{deviceId}" },
     influxdb: { URL: `http://${address}/write?db=iot` },
     alertmanager: { URL: `http://${address}` },
+    mail: { URL: `smtp://${address}`, From: "roost@example.com", To: "a@example.com, b@example.com" },
+    chat: { URL: `http://${address}/hook`, Format: { value: "teams" }, "Remind every": "4h" },
     storageContainers: {
       "Connection string": `BlobEndpoint=https://${address}/a;AccountName=a;AccountKey=YQ==`,
       Container: "events",

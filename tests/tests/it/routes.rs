@@ -12,6 +12,7 @@ mod endpoints;
 mod further_hub;
 mod history;
 mod kafka;
+mod notifications;
 mod readings;
 mod refusals;
 mod retention;

@@ -41,6 +41,8 @@ ENDPOINTS = {
     "nats": {"url": f"nats://{SERVER}", "subject": "a", "token": "secret"},
     "influxdb": {"url": f"http://{SERVER}/api/v2/write?bucket=a", "token": "secret"},
     "alertmanager": {"url": f"http://{SERVER}/a,http://{SERVER}/b", "headers": {"x-key": "secret"}} | LOGIN,
+    "mail": {"url": f"smtp://{SERVER}", "from": "a@example.com", "to": ["b@example.com"], "repeat": "4h"} | LOGIN,
+    "chat": {"url": f"https://{SERVER}/hooks/secret?sig=secret", "format": "teams"},
     "objects": {"url": "hub://archive", "startAt": "earliest"},
     "storageContainers": {"connectionString": STORAGE, "containerName": "archive"},
     "eventHubs": BUS,

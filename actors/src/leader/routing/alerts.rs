@@ -172,7 +172,8 @@ impl RouteWorker {
             return Ok(());
         }
         let hub = self.destination.hub.short().to_owned();
-        let (mut page, last) = open_alarms(&self.leadership, &self.selector, hub, after).await?;
+        let (mut page, last) =
+            open_alarms(&self.leadership, &self.selector, hub, after, |_| true).await?;
         page.retain(|message| self.fits(message));
         if !page.is_empty() {
             self.send_alerts(&page).await?;
@@ -249,7 +250,7 @@ impl RouteWorker {
         });
     }
 
-    /// Sends messages that are not at the cursor, in at least one request.
+    /// Sends messages without moving the cursor, in at least one request.
     pub(super) async fn send_alerts(
         &mut self,
         mut pending: &[RoutedMessage],
@@ -270,7 +271,7 @@ impl RouteWorker {
     }
 }
 
-fn body_field<'m>(message: &'m Message, name: &str) -> Option<&'m str> {
+pub(super) fn body_field<'m>(message: &'m Message, name: &str) -> Option<&'m str> {
     message.json_body()?.get(name)?.as_str()
 }
 
@@ -305,13 +306,14 @@ pub(super) async fn with_open_alarms(
     Ok(events)
 }
 
-/// Reads a page of open alarms as the events that raised them, and returns those that the endpoint's routes select.
+/// Reads a page of open alarms as the events that raised them, and returns the wanted ones that the endpoint's routes select.
 /// Also returns the last key that was read, or `None` at the end.
-async fn open_alarms(
+pub(super) async fn open_alarms(
     leadership: &Leadership,
     selector: &Arc<Selector>,
     hub: String,
     after: Option<Vec<u8>>,
+    is_wanted: impl Fn(&AlarmRecord) -> bool + Send + 'static,
 ) -> Result<(Vec<RoutedMessage>, Option<Vec<u8>>), Failure> {
     let selector = Arc::clone(selector);
     read(leadership, move |reader| {
@@ -322,7 +324,7 @@ async fn open_alarms(
         let mut last = None;
         for alarm in &alarms {
             last = Some(alarm);
-            if alarm.details.is_withheld {
+            if alarm.details.is_withheld || !is_wanted(alarm) {
                 continue;
             }
             let message = Arc::new(reader.raised_event(&hub, alarm)?);

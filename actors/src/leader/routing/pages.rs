@@ -140,7 +140,7 @@ impl Page {
             if twins.len() > CACHED_TWINS {
                 twins.clear();
             }
-            let twin = if reads_twin {
+            let twin = if reads_twin && selector.has_source(message.kind()) {
                 let (twin, until) = twins.entry(&message.sender).or_default();
                 let event = message.sequence.max(rules.twins_from);
                 if event >= *until {

@@ -76,6 +76,9 @@ impl RouteWorker {
             return Ok(());
         }
         let resent = self.resend(files).await;
+        if self.destination.kind.notifies() {
+            return Box::pin(self.notify()).await.and(resent);
+        }
         if self.cursor() >= self.leadership.reader().bounds().next {
             return resent.map(|()| self.clear_failure());
         }
@@ -89,7 +92,7 @@ impl RouteWorker {
     async fn wait_for_events(&mut self) {
         self.update_metrics();
         while self.control.resend.lock().is_empty() {
-            let due_at = self.alerts_due_at();
+            let due_at = self.alerts_due_at().or(self.notifications.remind_at);
             tokio::select! {
                 biased;
                 () = self.wait_for_append(self.cursor()) => return,

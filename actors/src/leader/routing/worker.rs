@@ -19,6 +19,7 @@ use super::backlog;
 use super::cleared::ClearedAlarms;
 use super::handover::Handover;
 use super::legacy_format::LegacyFormat;
+use super::notifications::Notifications;
 use super::pages::{self, Selection};
 use super::rules::{END, RouteHistory, Rules};
 use super::table::Control;
@@ -52,6 +53,7 @@ pub(super) struct RouteWorker {
     /// The number of backoff delays since the last success.
     pub(super) failures: u32,
     pub(super) alerts: AlertState,
+    pub(super) notifications: Notifications,
     /// The current routes and enrichments.
     pub(super) selector: Arc<Selector>,
     /// `None` until the upgrade to 0.8 is finished, when all events are judged by `selector`.
@@ -120,6 +122,7 @@ impl RouteWorker {
             damaged: BTreeMap::new(),
             metrics: RouteWorkerMetrics::new(hub.as_str(), endpoint, destination.partition),
             alerts: AlertState::new(&destination, routing),
+            notifications: Notifications::new(&destination),
             confinement,
             has_short_ids: routing.has_short_ids(endpoint),
             legacy_format: (!routing.has_plain_format(endpoint))
@@ -256,12 +259,7 @@ impl RouteWorker {
                 "a condition is undefined for a message, so this route skips it; run `roost route test --event` for details"
             );
         }
-        // Exclude events skipped by the operator or dead-lettered by an earlier leader.
-        let dead_lettered: Vec<_> = self.inspect(|record| {
-            let all = record.set_aside.iter().map(|letter| letter.sequence);
-            all.filter(|sequence| *sequence >= record.next).collect()
-        });
-        self.settled.extend(dead_lettered);
+        self.settle_dead_letters();
         page.messages.retain(|message| {
             predicate(message.sequence) && !self.settled.contains(&message.sequence)
         });
@@ -272,6 +270,15 @@ impl RouteWorker {
             self.record_warning("seriesMerged", &warning);
         }
         Ok(page)
+    }
+
+    /// Excludes the events that the operator has skipped, or that an earlier leader has dead-lettered.
+    pub(super) fn settle_dead_letters(&mut self) {
+        let dead_lettered: Vec<_> = self.inspect(|record| {
+            let all = record.set_aside.iter().map(|letter| letter.sequence);
+            all.filter(|sequence| *sequence >= record.next).collect()
+        });
+        self.settled.extend(dead_lettered);
     }
 
     /// Returns the number of leading messages that the endpoint can get.
@@ -317,6 +324,14 @@ impl RouteWorker {
         let sent = with_timeout(limit, sink.send(messages, self.leadership.now())).await;
         for warning in sink.take_warnings() {
             self.record_warning("endpointWarning", &warning);
+            if self.destination.kind.notifies() {
+                // A refused recipient also shows in the endpoint's status.
+                let failure = (
+                    self.leadership.now(),
+                    Failure::new(FailureKind::NotFound, warning),
+                );
+                self.update(|record| record.last_failure = Some(failure));
+            }
         }
         let is_broken = |verdict: &Verdict| matches!(verdict, Verdict::Failed(failure) if failure.kind != FailureKind::Throttled);
         if !matches!(&sent, Ok(verdicts) if !verdicts.iter().any(is_broken)) {

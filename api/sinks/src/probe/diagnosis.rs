@@ -122,7 +122,8 @@ fn address_field(endpoint: &Endpoint) -> &'static str {
 fn target_field(destination: &Destination) -> &'static str {
     use EndpointType::*;
     match destination.kind {
-        Alertmanager | Http | Influxdb | Objects => "url",
+        Alertmanager | Chat | Http | Influxdb | Objects => "url",
+        Mail => "to",
         Kafka | Mqtt => "topic",
         Postgresql => "table",
         Amqp => "address",
@@ -148,6 +149,7 @@ fn credential_fields(destination: &Destination) -> Vec<&'static str> {
     let given = Vec::from_iter(given.map(|(field, _)| field));
     match destination.kind {
         _ if !given.is_empty() => given,
+        EndpointType::Chat => vec!["url"],
         EndpointType::Alertmanager | EndpointType::Http | EndpointType::Influxdb => {
             vec!["token", "username", "password"]
         }

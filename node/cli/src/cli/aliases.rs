@@ -23,8 +23,11 @@ const OPTIONS: &[(&str, &str)] = &[
 /// Adds the aliases to `command` and its descendants, wherever they hide no other name or value.
 pub(super) fn add(mut command: Command) -> Command {
     for &(name, alias) in OPTIONS {
-        // In `roost standby create`, `--from` is a hub and not a time.
-        let has_other_meaning = name == "from" && has_option(&command, "from-via");
+        // `--from` is a hub in `roost standby create`, and a sender in `roost endpoint`.
+        let has_other_meaning = name == "from"
+            && ["from-via", "to-tag"]
+                .iter()
+                .any(|it| has_option(&command, it));
         if has_option(&command, name) && !has_option(&command, alias) && !has_other_meaning {
             command = command.mut_args(|option| {
                 if option.get_long() == Some(name) {

@@ -20,6 +20,8 @@ Examples:
   roost endpoint create http alarms --url https://example.com/hook --signing-key @hook.key
   roost endpoint create postgresql db --url postgresql://roost@db/iot --password @pw --table events
   roost endpoint create kafka stream --url kafka://broker:9092 --topic telemetry
+  roost endpoint create mail ops --url smtp://mail.example.com --from roost@example.com --to ops@example.com
+  roost endpoint create chat team --format slack --url @slack.url --repeat 4h
   roost endpoint create alertmanager on-call --url http://alertmanager:9093
   roost endpoint create objects own --url hub://archive
   roost endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 60
@@ -146,6 +148,10 @@ enum Kind {
     Influxdb,
     /// NATS JetStream
     Nats,
+    /// Mails about alarms, by SMTP
+    Mail,
+    /// Messages about alarms, to Slack, Mattermost, Teams, Telegram or ntfy
+    Chat,
     /// Prometheus Alertmanager, which sends alarms on by e-mail, chat or pager
     Alertmanager,
 }
@@ -166,6 +172,8 @@ impl Kind {
             Self::ServicebusTopic => "serviceBusTopics",
             Self::Influxdb => "influxdb",
             Self::Nats => "nats",
+            Self::Mail => "mail",
+            Self::Chat => "chat",
             Self::Alertmanager => "alertmanager",
         }
     }

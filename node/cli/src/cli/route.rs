@@ -105,7 +105,7 @@ struct RouteFields {
     #[arg(long, visible_alias = "endpoint", value_name = "NAME")]
     endpoint_name: Option<String>,
     /// DeviceMessages (the default), TwinChangeEvents, DeviceLifecycleEvents, DeviceConnectionStateEvents,
-    /// DeviceJobLifecycleEvents, DigitalTwinChangeEvents or DeviceAlarmEvents (the default for an Alertmanager)
+    /// DeviceJobLifecycleEvents, DigitalTwinChangeEvents or DeviceAlarmEvents (the default for mail, chat and Alertmanager)
     #[arg(long, visible_alias = "source", value_name = "SOURCE")]
     source_type: Option<RouteInput>,
     /// The condition that messages must match; all messages by default
@@ -206,8 +206,9 @@ impl RouteFields {
     }
 }
 
-fn leads_to_alertmanager(route: &Route, routing: &Routing) -> bool {
-    let mut endpoints = routing.endpoints.get("alertmanager").into_iter().flatten();
+fn takes_only_alarms(route: &Route, routing: &Routing) -> bool {
+    let lists = ["alertmanager", "mail", "chat"].map(|kind| routing.endpoints.get(kind));
+    let mut endpoints = lists.into_iter().flatten().flatten();
     endpoints.any(|endpoint| {
         let mut names = route.endpoint_names.iter();
         names.any(|name| name.eq_ignore_ascii_case(&endpoint.name))
@@ -217,7 +218,7 @@ fn leads_to_alertmanager(route: &Route, routing: &Routing) -> bool {
 async fn create(client: &ServiceClient, route: &Route, given: &RouteFields) -> anyhow::Result<()> {
     let created = client.change_routes(|config| {
         let mut new = route.clone();
-        if given.source_type.is_none() && leads_to_alertmanager(&new, config) {
+        if given.source_type.is_none() && takes_only_alarms(&new, config) {
             new.source = RouteInput::DeviceAlarmEvents.to_string();
         }
         config.routes.push(new);

@@ -43,6 +43,8 @@ pub enum AlarmField {
     Sources(AlarmSources),
     /// That of the measurement when the alarm was raised.
     Unit(String),
+    /// The time of its event, if that was much later than its start.
+    AnnouncedAt(Timestamp),
 }
 
 /// The digests of the topics, modules and components that keep an alarm open, each with its alternatives of `raiseWhen`
@@ -99,8 +101,17 @@ impl AlarmDetails {
     pub fn unit(&self) -> Option<&str> {
         match self.extension.0.first()? {
             AlarmField::Unit(unit) => Some(unit),
-            AlarmField::Sources(_) => None,
+            _ => None,
         }
+    }
+
+    pub fn set_sources(&mut self, sources: &AlarmSources) {
+        let earlier = std::mem::replace(&mut self.extension, sources.to_extension());
+        let kept = earlier
+            .0
+            .into_iter()
+            .filter(|it| matches!(it, AlarmField::AnnouncedAt(_)));
+        self.extension.0.extend(kept);
     }
 }
 

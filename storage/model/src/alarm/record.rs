@@ -5,7 +5,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde_json::{Map, Value as Json, json};
 
-use super::details::{Acknowledgement, AlarmDetails, AlarmId};
+use super::details::{Acknowledgement, AlarmDetails, AlarmField, AlarmId};
 use super::{Alarm, ClearReason};
 use crate::codec::{self, CodecError};
 use crate::document::Severity;
@@ -95,6 +95,8 @@ pub struct HistoryPosition {
 impl AlarmRecord {
     /// An upper bound on the encoded size, without notes.
     pub const MAX_BYTES: usize = 4096;
+    /// An event that follows the alarm's start by less counts as simultaneous.
+    pub const MAX_EVENT_DELAY: Duration = Duration::from_secs(5);
 
     /// Decodes an entry of [`Keyspace::Alarm`] or [`Keyspace::PendingAlarm`].
     ///
@@ -129,6 +131,21 @@ impl AlarmRecord {
             device: self.device.clone(),
             rule: self.rule.clone(),
             sensor: self.details.sensor.clone(),
+        }
+    }
+
+    /// Returns when the alarm's event was emitted. After a mute or an outage, that is later than `since`.
+    pub fn announced_at(&self) -> Timestamp {
+        match self.details.extension.0.last() {
+            Some(AlarmField::AnnouncedAt(time)) => *time,
+            _ => self.since,
+        }
+    }
+
+    /// Records the time of the alarm's event. Needs level 11.
+    pub fn set_announced_at(&mut self, time: Timestamp) {
+        if !self.details.is_withheld && time.since(self.since) >= Self::MAX_EVENT_DELAY {
+            self.details.extension.0.push(AlarmField::AnnouncedAt(time));
         }
     }
 
@@ -218,6 +235,10 @@ impl AlarmRecord {
                 Some(details.sensor.clone()).filter(|it| !it.is_empty()),
             ),
             ("sensorTime", details.sensor_time.map(Timestamp::to_iso)),
+            (
+                "announcedTime",
+                (self.announced_at() != self.since).then(|| self.announced_at().to_iso()),
+            ),
             ("unit", details.unit().map(str::to_owned)),
             ("note", details.notes.last().map(|note| note.text.clone())),
             ("clearedBy", details.cleared_by.clone()),

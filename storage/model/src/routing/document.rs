@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
-use super::endpoint::EndpointType;
 use super::endpoint_lists::Endpoints;
 use super::lenient::null_as_default;
 use super::route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteInput, RouteSource};
@@ -44,9 +43,7 @@ enum InvalidRule {
     Condition(InvalidCondition),
     #[error("endpointNames needs exactly one name, not {0}")]
     EndpointCount(usize),
-    #[error(
-        "the endpoint {0} is an Alertmanager, which takes only alarms: the source must be DeviceAlarmEvents, not {1}"
-    )]
+    #[error("the endpoint {0} takes only alarms: the source must be DeviceAlarmEvents, not {1}")]
     NotAlarms(String, RouteInput),
     #[error("endpointNames is empty")]
     NoEndpoint,
@@ -71,6 +68,13 @@ impl Routing {
     /// Returns the routes, then the fallback.
     pub fn all_routes(&self) -> impl Iterator<Item = &Route> {
         self.routes.iter().chain(&self.fallback_route)
+    }
+
+    /// Returns the enrichments, and those that mail and chat need.
+    pub(super) fn all_enrichments(&self) -> impl Iterator<Item = Enrichment> {
+        let notifying = self.endpoints.all().filter(|(kind, _)| kind.notifies());
+        let tags = notifying.flat_map(|(_, endpoint)| endpoint.tag_enrichments());
+        self.enrichments.iter().cloned().chain(tags)
     }
 
     /// Returns whether an enabled route leads to the endpoint.
@@ -125,8 +129,8 @@ impl Routing {
         match &route.endpoint_names[..] {
             [name] if name.eq_ignore_ascii_case(BUILT_IN_ENDPOINT) => Ok(()),
             [name] => match (self.endpoints.get(name), route.input()) {
-                (Some((EndpointType::Alertmanager, endpoint)), source)
-                    if source != RouteInput::DeviceAlarmEvents =>
+                (Some((kind, endpoint)), source)
+                    if kind.takes_only_alarms() && source != RouteInput::DeviceAlarmEvents =>
                 {
                     Err(InvalidRule::NotAlarms(endpoint.name.clone(), source))
                 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::endpoint::{Endpoint, EndpointType};
 use super::lenient::null_as_default;
+use crate::codec::Extension;
 
 /// Begins the layout of level 8, in which the list `alertmanager` precedes the others. The earlier layout, which is
 /// written while that list is empty, begins with the length of its first list.
@@ -22,6 +23,10 @@ macro_rules! endpoint_lists {
             $(#[serde(deserialize_with = "null_as_default")] $list: Vec<Endpoint>,)*
             #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "deserialize_alertmanagers")]
             alertmanager: Vec<Endpoint>,
+            #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "null_as_default")]
+            mail: Vec<Endpoint>,
+            #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "null_as_default")]
+            chat: Vec<Endpoint>,
             #[serde(rename = "cosmosDBSqlContainers", skip_serializing, deserialize_with = "reject_cosmos")]
             cosmos: (),
             #[serde(rename = "cosmosDBSqlCollections", skip_serializing, deserialize_with = "reject_cosmos")]
@@ -31,18 +36,30 @@ macro_rules! endpoint_lists {
         impl Endpoints {
             /// Returns all endpoints.
             pub fn all(&self) -> impl Iterator<Item = (EndpointType, &Endpoint)> {
-                let lists = [$((EndpointType::$kind, &self.$list),)* (EndpointType::Alertmanager, &self.alertmanager)];
+                let lists = [
+                    $((EndpointType::$kind, &self.$list),)*
+                    (EndpointType::Alertmanager, &self.alertmanager),
+                    (EndpointType::Mail, &self.mail),
+                    (EndpointType::Chat, &self.chat),
+                ];
                 lists.into_iter().flat_map(|(kind, list)| list.iter().map(move |item| (kind, item)))
             }
 
             pub(super) fn all_mut(&mut self) -> impl Iterator<Item = (EndpointType, &mut Endpoint)> {
-                let lists = [$((EndpointType::$kind, &mut self.$list),)* (EndpointType::Alertmanager, &mut self.alertmanager)];
+                let lists = [
+                    $((EndpointType::$kind, &mut self.$list),)*
+                    (EndpointType::Alertmanager, &mut self.alertmanager),
+                    (EndpointType::Mail, &mut self.mail),
+                    (EndpointType::Chat, &mut self.chat),
+                ];
                 lists.into_iter().flat_map(|(kind, list)| list.iter_mut().map(move |item| (kind, item)))
             }
         }
 
         impl Encode for Endpoints {
             fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+                let since_level_11 = (self.mail.len() + self.chat.len() > 0).then_some((&self.mail, &self.chat));
+                Extension(Vec::from_iter(since_level_11)).encode(encoder)?;
                 if !self.alertmanager.is_empty() {
                     LEVEL_8_LAYOUT.encode(encoder)?;
                     self.alertmanager.encode(encoder)?;
@@ -54,6 +71,7 @@ macro_rules! endpoint_lists {
 
         impl<Context> Decode<Context> for Endpoints {
             fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
+                let (mail, chat) = Extension::decode(decoder)?.0.pop().unwrap_or_default();
                 let (alertmanager, mut first_length) = match u64::decode(decoder)? {
                     LEVEL_8_LAYOUT => (decode_list(decoder, None)?, None),
                     length => (Vec::new(), Some(length)),
@@ -61,6 +79,8 @@ macro_rules! endpoint_lists {
                 Ok(Self {
                     $($list: decode_list(decoder, first_length.take())?,)*
                     alertmanager: into_alertmanagers(alertmanager),
+                    mail,
+                    chat,
                     cosmos: (),
                     cosmos_collections: (),
                 })

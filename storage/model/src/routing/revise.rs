@@ -182,6 +182,9 @@ impl HubRouting {
             endpoint.check_user_info()?;
         }
         endpoint.normalize();
+        if kind == EndpointType::Chat {
+            endpoint.hide_url_path();
+        }
         endpoint.unmask(stored)?;
         endpoint.validate(kind)
     }

@@ -22,13 +22,16 @@ pub struct Routes {
 impl Routes {
     pub(super) fn new(routing: &Routing, workers: BTreeMap<RouteWorkerId, String>) -> Self {
         let enabled = routing.all_routes().filter(|route| route.is_enabled);
-        let paths = routing.enrichments.iter().filter_map(Enrichment::twin_path);
+        let enrichments = Vec::from_iter(routing.all_enrichments());
+        let paths = enrichments.iter().filter_map(Enrichment::twin_path);
         let conditions = enabled.map(Route::compile).flat_map(Result::ok);
         let uses = conditions.chain(paths.flatten()).map(|it| it.twin_use());
+        let twin_use = uses.max().unwrap_or_default();
         Self {
-            twin_use: uses.max().unwrap_or_default(),
+            twin_use,
             document: Routing {
                 endpoints: Default::default(),
+                enrichments,
                 ..routing.clone()
             },
             workers,

@@ -46,7 +46,7 @@ impl Selector {
             .fallback_route
             .as_ref()
             .filter(|route| route.leads_to(endpoint));
-        let enrichments = routing.enrichments.iter();
+        let enrichments = routing.all_enrichments();
         Self {
             routes: compile_all(&|route| route.leads_to(endpoint)),
             fallback: fallback
@@ -54,9 +54,18 @@ impl Selector {
                 .map(|fallback| (fallback, compile_all(&|route| route.is_enabled))),
             enrichments: enrichments
                 .filter(|enrichment| contains_name(&enrichment.endpoint_names, endpoint))
-                .map(|enrichment| CompiledEnrichment::new(enrichment, hub))
+                .map(|enrichment| CompiledEnrichment::new(&enrichment, hub))
                 .collect(),
         }
+    }
+
+    /// Returns whether any route to the endpoint has this source.
+    pub fn has_source(&self, source: EventKind) -> bool {
+        let fallback = self.fallback.iter().map(|(route, _)| route);
+        self.routes
+            .iter()
+            .chain(fallback)
+            .any(|route| route.source == source)
     }
 
     /// Returns whether [`Selector::select`] needs the sender's twin.

@@ -19,6 +19,7 @@ use crate::{
 mod alertmanager;
 mod document;
 mod mistakes;
+mod notifications;
 mod route_workers;
 mod selection;
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde::Serialize;
 
+use crate::codec::Extension;
 use crate::limits::{MAX_FAILURE_REASON_CHARS, MAX_SET_ASIDE};
 use crate::sequence::SequenceNumber;
 use crate::time::Timestamp;
@@ -31,6 +32,8 @@ pub struct RouteWorkerStart {
 pub struct RouteWorkerRecord {
     /// The next event to process. Earlier ones were delivered, dead-lettered, lost or not selected.
     pub next: SequenceNumber,
+    /// The time until which open alarms were sent by the endpoint's [schedule](super::Schedule). Since level 11.
+    pub reminded_until: Extension<Timestamp>,
     /// The range of events in the file that is being finalized, if there is one.
     pub seal: Option<Seal>,
     pub last_attempt_at: Timestamp,

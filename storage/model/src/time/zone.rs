@@ -74,6 +74,17 @@ impl Zone {
             offset => instant.display_with_offset(offset).to_string(),
         }
     }
+
+    /// Formats a time for people, as in `14:02 CET`. It has a date unless that is the same as at `now`.
+    pub fn format_short(&self, time: Timestamp, now: Timestamp) -> String {
+        let [time, now] = [time, now].map(|it| it.to_jiff().to_zoned_datetime(self.rules.clone()));
+        let format = if time.date() == now.date() {
+            "%H:%M %Z"
+        } else {
+            "%F %H:%M %Z"
+        };
+        time.strftime(format).to_string()
+    }
 }
 
 impl Default for Zone {

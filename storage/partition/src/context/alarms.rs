@@ -41,8 +41,12 @@ impl Context<'_> {
         hub: &str,
         record: &AlarmRecord,
     ) -> Result<(), PartitionError> {
-        self.put_alarm(&record.key(), record);
-        self.announce_alarm(hub, record, None)
+        let mut record = record.clone();
+        if self.rules.times_alarm_events {
+            record.set_announced_at(self.at);
+        }
+        self.put_alarm(&record.key(), &record);
+        self.announce_alarm(hub, &record, None)
     }
 
     /// Moves an open alarm to the history, and emits its event.

@@ -229,7 +229,7 @@ impl AlarmUpdate {
                 context.put_alarm(&key, &record);
             }
             Self::Sources(sources) => {
-                record.details.extension = sources.to_extension();
+                record.details.set_sources(&sources);
                 context.put_alarm(&key, &record);
             }
             Self::Revise {

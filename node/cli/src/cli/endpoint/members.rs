@@ -5,13 +5,16 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use clap::Args;
 use roost::files;
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::cli::input::read_secret;
 
+const NOTIFICATIONS: &str = "Mail and chat";
+
 #[derive(Debug, Args)]
 pub(super) struct SettingArgs {
-    /// The endpoint's URL; docs/guides/endpoints.md has the form for each kind
+    /// The endpoint's URL, or @FILE; docs/guides/endpoints.md has the form for each kind
     #[arg(long, help_heading = "Where")]
     url: Option<String>,
     /// The connection string of Azure Storage, Event Hubs or Service Bus; a secret
@@ -54,7 +57,7 @@ pub(super) struct SettingArgs {
     /// Kafka's SASL mechanism: PLAIN (the default), SCRAM-SHA-256 or SCRAM-SHA-512
     #[arg(long, help_heading = "Signing in")]
     mechanism: Option<String>,
-    /// The token for a webhook, Alertmanager, InfluxDB or NATS
+    /// The token for a webhook, ntfy, Alertmanager, InfluxDB or NATS
     #[arg(long, value_name = "SECRET", help_heading = "Signing in")]
     token: Option<String>,
     /// A .creds file of NATS, or the JSON key of a Google service account
@@ -105,6 +108,44 @@ pub(super) struct SettingArgs {
     /// Where delivery starts: `earliest`, or a time [default: when its first route is enabled]
     #[arg(long, value_name = "TIME", help_heading = "Sending")]
     start_at: Option<String>,
+
+    #[command(flatten)]
+    notifications: NotificationArgs,
+}
+
+#[derive(Debug, Args, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct NotificationArgs {
+    /// The sender of mails
+    #[arg(long, value_name = "ADDRESS", help_heading = NOTIFICATIONS)]
+    from: Option<String>,
+    /// The recipients of all mails; separated by commas
+    #[arg(long, value_name = "ADDRESSES", value_delimiter = ',', help_heading = NOTIFICATIONS)]
+    to: Option<Vec<String>>,
+    /// A tag with up to five more recipients, who get the alarms of its device
+    #[arg(long, value_name = "TAG", help_heading = NOTIFICATIONS)]
+    to_tag: Option<String>,
+    /// The domains in which those recipients may be, or `any`; separated by commas
+    #[arg(long, value_name = "DOMAINS", value_delimiter = ',', help_heading = NOTIFICATIONS)]
+    domains: Option<Vec<String>>,
+    /// The chat's format: slack (also for Mattermost), teams, telegram, or text (for ntfy)
+    #[arg(long, value_parser = ["slack", "teams", "telegram", "text"], hide_possible_values = true, help_heading = NOTIFICATIONS)]
+    format: Option<String>,
+    /// The chat or channel in Telegram
+    #[arg(long, value_name = "ID", allow_negative_numbers = true, help_heading = NOTIFICATIONS)]
+    chat_id: Option<String>,
+    /// Send only alarms that stay unacknowledged for this long, such as 15m
+    #[arg(long, value_name = "DURATION", help_heading = NOTIFICATIONS)]
+    after: Option<String>,
+    /// Remind of unacknowledged alarms at this interval, such as 4h
+    #[arg(long, value_name = "DURATION", help_heading = NOTIFICATIONS)]
+    repeat: Option<String>,
+    /// The zone of the times in the text, such as Europe/Berlin [default: UTC]
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true, help_heading = NOTIFICATIONS)]
+    time_zone: Option<String>,
+    /// The dashboard's address, for a link at the end of the text
+    #[arg(long, value_name = "URL", help_heading = NOTIFICATIONS)]
+    dashboard_url: Option<String>,
 }
 
 impl SettingArgs {
@@ -122,7 +163,7 @@ impl SettingArgs {
         let start_at = self.start_at.as_deref();
         let start_at = start_at.map(|text| crate::time::start_position("--start-at", text));
         let fields = [
-            ("url", json!(self.url)),
+            ("url", json!(secret(&self.url)?)),
             (
                 "connectionString",
                 json!(secret(&self.endpoint_connection_string)?),
@@ -165,7 +206,9 @@ impl SettingArgs {
             ("maxMessageSizeInBytes", json!(self.max_message_size)),
             ("startAt", json!(start_at.transpose()?)),
         ];
-        let given = fields.into_iter().filter(|(_, value)| !value.is_null());
-        Ok(given.map(|(key, value)| (key.to_owned(), value)).collect())
+        let mut given: Map<String, Value> = serde_json::from_value(json!(self.notifications))?;
+        given.extend(fields.map(|(key, value)| (key.to_owned(), value)));
+        given.retain(|_, value| !value.is_null());
+        Ok(given)
     }
 }

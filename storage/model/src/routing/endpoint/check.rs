@@ -67,6 +67,7 @@ impl Endpoint {
         if kind.writes_files() {
             FileSettings::of(self).validate()?;
         }
+        self.check_notifications()?;
         self.start_time().map(drop)
     }
 

@@ -46,6 +46,10 @@ pub(in crate::routing) enum InvalidEndpoint {
         value: u64,
         range: RangeInclusive<u64>,
     },
+    #[error("{0} must be a duration from {min} to {max}, such as 15m", min = .1[0], max = .1[1])]
+    Duration(&'static str, [String; 2]),
+    #[error("toTag must be the name of a tag, such as contact or site.contact")]
+    ToTag,
     #[error("fileNameFormat lacks {}; it needs all of {}", .0, .1.join(" "))]
     MissingToken(&'static str, &'static [&'static str]),
     #[error(

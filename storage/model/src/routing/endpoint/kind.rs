@@ -19,6 +19,8 @@ pub enum EndpointType {
     Influxdb,
     Objects,
     Alertmanager,
+    Mail,
+    Chat,
 }
 
 type Names = &'static [&'static str];
@@ -28,8 +30,7 @@ pub(super) struct Shape {
     pub(super) schemes: Names,
     pub(super) required: Names,
     optional: Names,
-    writes_files: bool,
-    takes_readings: bool,
+    kind: EndpointType,
 }
 
 const COMMON_FIELDS: Names = &[
@@ -46,10 +47,35 @@ const FILE_FIELDS: Names = &[
     "batchFrequencyInSeconds",
     "maxChunkSizeInBytes",
 ];
+const WEBHOOK_FIELDS: Names = &[
+    "username",
+    "password",
+    "token",
+    "headers",
+    "signingKey",
+    "maxBatchSize",
+];
+const OBJECT_FIELDS: Names = &[
+    "serviceUrl",
+    "region",
+    "username",
+    "password",
+    "credentials",
+];
+const NOTIFICATION_FIELDS: Names = &["timeZone", "dashboardUrl", "after", "repeat"];
 
 impl EndpointType {
     pub fn writes_files(self) -> bool {
         matches!(self, Self::StorageContainers | Self::Objects)
+    }
+
+    /// Returns whether it sends text about alarms to people.
+    pub fn notifies(self) -> bool {
+        matches!(self, Self::Mail | Self::Chat)
+    }
+
+    pub fn takes_only_alarms(self) -> bool {
+        self.notifies() || self == Self::Alertmanager
     }
 
     pub(super) fn shape(self) -> Shape {
@@ -64,18 +90,7 @@ impl EndpointType {
                 &["connectionString", "containerName"],
                 &["authenticationType"],
             ),
-            Self::Http => (
-                &["https", "http"],
-                &["url"],
-                &[
-                    "username",
-                    "password",
-                    "token",
-                    "headers",
-                    "signingKey",
-                    "maxBatchSize",
-                ],
-            ),
+            Self::Http => (&["https", "http"], &["url"], WEBHOOK_FIELDS),
             Self::Kafka => (
                 &["kafkas", "kafka"],
                 &["url", "topic"],
@@ -106,29 +121,28 @@ impl EndpointType {
                 &["url"],
                 &["measurement", "username", "password", "token"],
             ),
-            Self::Objects => (
-                &["s3", "gs", "folder", "hub"],
-                &["url"],
-                &[
-                    "serviceUrl",
-                    "region",
-                    "username",
-                    "password",
-                    "credentials",
-                ],
-            ),
+            Self::Objects => (&["s3", "gs", "folder", "hub"], &["url"], OBJECT_FIELDS),
             Self::Alertmanager => (
                 &["https", "http"],
                 &["url"],
                 &["username", "password", "token", "headers"],
+            ),
+            Self::Mail => (
+                &["smtps", "smtp"],
+                &["url", "from", "to"],
+                &["username", "password", "toTag", "domains"],
+            ),
+            Self::Chat => (
+                &["https", "http"],
+                &["url", "format"],
+                &["urlPath", "chatId", "username", "password", "token"],
             ),
         };
         Shape {
             schemes,
             required,
             optional,
-            writes_files: self.writes_files(),
-            takes_readings: self != Self::Alertmanager,
+            kind: self,
         }
     }
 }
@@ -136,17 +150,13 @@ impl EndpointType {
 impl Shape {
     /// Returns the fields that the kind accepts, besides `name`.
     pub(super) fn fields(&self) -> Vec<&'static str> {
-        let file_fields = if self.writes_files { FILE_FIELDS } else { &[] };
-        let readings: Names = if self.takes_readings {
-            &["readings"]
-        } else {
-            &[]
-        };
+        let when = |applies, names: Names| if applies { names } else { &[] };
         [
             self.required,
             self.optional,
-            file_fields,
-            readings,
+            when(self.kind.writes_files(), FILE_FIELDS),
+            when(self.kind.notifies(), NOTIFICATION_FIELDS),
+            when(!self.kind.takes_only_alarms(), &["readings"]),
             COMMON_FIELDS,
         ]
         .concat()

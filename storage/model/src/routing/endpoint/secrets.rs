@@ -13,13 +13,14 @@ use crate::routing::secret::{MASK, Secret};
 use crate::routing::worker::to_one_line;
 
 /// Query parameters known not to be secret. Any other may be a key, as with Azure Functions.
-const PUBLIC_PARAMETERS: [&str; 11] = [
+const PUBLIC_PARAMETERS: [&str; 12] = [
     "subscribers",
     "db",
     "rp",
     "org",
     "bucket",
     "sslmode",
+    "tls",
     "channel_binding",
     "connect_timeout",
     "application_name",
@@ -31,6 +32,8 @@ const MAX_MASKED_SECRETS: usize = 100;
 const MAX_MASKED_BYTES: usize = 1024;
 /// The shortest part of a key file that is masked. Shorter parts are labels and field names.
 const MIN_KEY_LINE_BYTES: usize = 32;
+/// The shortest part of a chat's URL that is masked by itself. A topic of ntfy can be as short as a word.
+const MIN_PATH_PART_BYTES: usize = 4;
 
 impl Endpoint {
     /// Masks this endpoint's secrets in an error from a server or library, and strips URL query strings. Truncates to
@@ -78,9 +81,14 @@ impl Endpoint {
             &self.signing_key,
             &self.credentials,
             &self.client_key,
+            &self.url_path,
         ]
         .into_iter()
         .flatten();
+        let path = self.url_path.as_ref().map_or("", Secret::expose);
+        let in_path = path
+            .split(['/', '?', '&', '=', ':'])
+            .filter(|part| part.len() >= MIN_PATH_PART_BYTES);
         let headers = self.headers.iter().flat_map(|headers| headers.values());
         // The credentials after the scheme, as in `Bearer …`.
         let credentials = (headers.clone())
@@ -99,6 +107,7 @@ impl Endpoint {
         (plain.chain(headers).map(Secret::expose))
             .chain(credentials)
             .chain(parts)
+            .chain(in_path)
             .map(Cow::Borrowed)
             .chain(basic.map(Cow::Owned))
             .chain(in_queries)
@@ -128,6 +137,7 @@ impl Endpoint {
             ("credentials", &mut self.credentials, &stored.credentials),
             ("signingKey", &mut self.signing_key, &stored.signing_key),
             ("clientKey", &mut self.client_key, &stored.client_key),
+            ("urlPath", &mut self.url_path, &stored.url_path),
         ];
         for (field, given, stored) in plain {
             if let Some(given) = given {

@@ -16,6 +16,7 @@ interface Kind {
   label: string;
   /** Its name in `roost endpoint create`, if that differs from its name in the document. */
   operand?: string;
+  takesOnlyAlarms?: boolean;
   settings: Setting[];
 }
 
@@ -75,6 +76,12 @@ const READINGS: Setting = {
   hint: "Sends the readings of these measurements instead of bodies. Leave it empty for whole messages.",
   refusal: /\breadings\b/i,
 };
+const NOTIFICATIONS = [
+  optional("after", "Send after", { placeholder: "15m", hint: "Only alarms that stay unacknowledged for so long." }),
+  optional("repeat", "Remind every", { placeholder: "4h", hint: "Until the alarm is acknowledged or cleared." }),
+  advanced("timeZone", "Time zone", { placeholder: "UTC", suggestions: Intl.supportedValuesOf("timeZone") }),
+  advanced("dashboardUrl", "Dashboard's address", { hint: "For a link at the end of the text." }),
+];
 const COMMON = [
   advanced("maxMessageSizeInBytes", "Largest message in bytes", { type: "number", option: "max-message-size" }),
   advanced("caCertificate", "CA certificate", { type: "file", half: false }),
@@ -94,8 +101,36 @@ export const KINDS: Record<string, Kind> = {
       advanced("maxBatchSize", "Events per request", { type: "number", placeholder: "1" }),
     ],
   },
+  mail: {
+    label: "Mail",
+    takesOnlyAlarms: true,
+    settings: [
+      { ...url("smtp://mail.example.com"), hint: "smtp:// uses STARTTLS on port 587, and smtps:// TLS on port 465." },
+      required("from", "From", "roost@example.com"),
+      { ...required("to", "To", "ops@example.com, lead@example.com"), isList: true },
+      ...LOGIN,
+      ...NOTIFICATIONS,
+      advanced("toTag", "Tag with more recipients", { placeholder: "contact" }),
+      advanced("domains", "Their domains", { placeholder: "example.com", isList: true }),
+    ],
+  },
+  chat: {
+    label: "Chat",
+    takesOnlyAlarms: true,
+    settings: [
+      { ...url("https://hooks.slack.com/services/…"), hint: "Its path is a secret, which the hub keeps but never shows." },
+      optional("format", "Format", {
+        required: true,
+        choices: { "": "Choose", slack: "Slack or Mattermost", teams: "Teams", telegram: "Telegram", text: "ntfy" },
+      }),
+      optional("chatId", "Chat id", { hint: "Only for Telegram." }),
+      ...NOTIFICATIONS,
+      { ...TOKEN, advanced: true },
+    ],
+  },
   alertmanager: {
     label: "Alertmanager",
+    takesOnlyAlarms: true,
     settings: [
       {
         ...url("http://alertmanager.example.com:9093"),
@@ -177,6 +212,6 @@ export const KINDS: Record<string, Kind> = {
 
 export const settingsOf = (kind = ""): Setting[] => [
   ...(KINDS[kind]?.settings ?? []),
-  ...(kind === "alertmanager" ? [] : [READINGS]),
+  ...(KINDS[kind]?.takesOnlyAlarms ? [] : [READINGS]),
   ...COMMON,
 ];

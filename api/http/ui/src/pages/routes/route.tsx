@@ -8,6 +8,7 @@ import { confirmButton, type EditorProps, editorButton, type Inputs } from "../.
 import { type Content, Notice } from "../../parts/layout";
 import type { Route, RouteTestResult, Routing } from "../../schemas";
 import { changeRouting, endpointsOf, existing, ROUTING } from "./document";
+import { KINDS } from "./kinds";
 
 export const FALLBACK = "$fallback";
 /** The fallback route of a hub that has stored none. */
@@ -25,14 +26,16 @@ const SOURCES = Object.fromEntries(
   ].map((name) => [name, capitalize(words(name))]),
 );
 
-/** An Alertmanager takes only alarms, so its routes have no choice of source. */
-const isAlertmanager = (routing: Routing, endpoint?: string): boolean =>
-  Boolean(routing.endpoints?.alertmanager?.some(({ name }) => name === endpoint));
+/** The routes to such an endpoint have no choice of source. */
+const takesOnlyAlarms = (routing: Routing, endpoint?: string): boolean =>
+  Object.entries(routing.endpoints ?? {}).some(
+    ([kind, all]) => KINDS[kind]?.takesOnlyAlarms && all.some(({ name }) => name === endpoint),
+  );
 
 const routeInputs = (routing: Routing, endpoint?: string, stored?: Route): Inputs => [
   !stored && { name: "name", label: "Name", required: true, refusal: /twice|two routes/i },
   stored?.name !== FALLBACK &&
-    !isAlertmanager(routing, endpoint) && { name: "source", label: "Source", choices: SOURCES, half: true },
+    !takesOnlyAlarms(routing, endpoint) && { name: "source", label: "Source", choices: SOURCES, half: true },
   {
     name: "endpoint",
     label: "Endpoint",
@@ -65,7 +68,7 @@ export async function editRoute(stored?: Route): Promise<EditorProps> {
     enabled: stored?.isEnabled === false ? "" : "on",
   };
   const editsOf = (typed: Fields): Partial<Route> => {
-    const takesAlarms = !isFallback && isAlertmanager(current, typed.endpoint);
+    const takesAlarms = !isFallback && takesOnlyAlarms(current, typed.endpoint);
     const values: Fields = takesAlarms ? { ...typed, source: "DeviceAlarmEvents" } : typed;
     const { source, endpoint, condition, enabled } = isFallback ? values : changed(values, initial);
     return {
