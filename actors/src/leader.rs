@@ -97,7 +97,7 @@ struct TermState {
     alarm_counts: alarms::RuleCounts,
     /// Held from the check that the alarm rules are current until their evaluation is applied.
     alarm_evaluation: tokio::sync::Mutex<()>,
-    alarm_survey: parking_lot::Mutex<Option<roost_partition::RuleSurvey>>,
+    alarm_surveys: value_alarms::Surveys,
     fleet: fleet::FleetCache,
     reports: readings::ReportPermits,
     kafka: kafka::Coordinator,
@@ -141,7 +141,7 @@ impl Leadership {
             jobs: Default::default(),
             alarm_counts: Default::default(),
             alarm_evaluation: Default::default(),
-            alarm_survey: Default::default(),
+            alarm_surveys: Default::default(),
             fleet: Default::default(),
             reports: Default::default(),
             kafka: Default::default(),

@@ -37,7 +37,13 @@ const DUTIES: &[Duty] = &[
     |leader| Box::pin(configurations::reconcile_configurations(leader)),
     |leader| Box::pin(login::wills::publish_wills(leader)),
     |leader| Box::pin(restart_with_clock(leader, alarms::monitor_devices)),
-    |leader| Box::pin(restart_with_clock(leader, value_alarms::evaluate_events)),
+    |leader| {
+        Box::pin(restart_with_clock(
+            leader,
+            value_alarms::evaluate_plain_rules,
+        ))
+    },
+    |leader| Box::pin(restart_with_clock(leader, value_alarms::evaluate_windows)),
     |leader| Box::pin(fleet::expire_cache(leader)),
     |leader| Box::pin(kafka::expire_groups(leader)),
     |leader| Box::pin(site::coordinator::coordinate_site(leader)),

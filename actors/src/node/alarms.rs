@@ -2,6 +2,7 @@
 
 use metrics::{Counter, Gauge, Unit, counter, describe_counter, describe_gauge, gauge};
 use roost_model::PartitionId;
+use roost_model::document::RuleGroup;
 use roost_partition::ValueStep;
 
 const OPEN: &str = "roost_alarms_open";
@@ -97,10 +98,11 @@ impl Drop for RuleGauge {
 }
 
 impl EvaluationMetrics {
-    pub(crate) fn new(hub: &str, partition: PartitionId) -> Self {
+    pub(crate) fn new(hub: &str, partition: PartitionId, group: RuleGroup) -> Self {
         let labels = [
             ("hub", hub.to_owned()),
             ("partition", partition.to_string()),
+            ("windows", (group == RuleGroup::Windowed).to_string()),
         ];
         Self {
             messages: counter!(MESSAGES, &labels),

@@ -14,7 +14,9 @@ use roost_model::alarm::{AlarmCounts, AlarmId, AlarmRecord};
 use roost_model::document::{AlarmRule, AlarmRuleSpec, AlarmRules, AlarmSettings};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::query::{QueryText, Source};
-use roost_model::{DeviceId, ErrorCode, Identity, PartitionId, Precondition, Timestamp};
+use roost_model::{
+    DeviceId, ErrorCode, Identity, Level, PartitionId, Precondition, Timestamp, duration,
+};
 
 use self::handling::unmute_rule;
 use crate::measurements::MeasurementsExt as _;
@@ -240,7 +242,25 @@ fn add_alarm_rule(
         QueryText::Condition(&spec.target_condition, Source::Devices).to_stored();
     rules
         .save(name, &spec, hub.now())
-        .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))
+        .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
+    let windows = rules
+        .by_name
+        .get(name)
+        .into_iter()
+        .flat_map(AlarmRule::windows);
+    let Some(length) = windows.map(|window| window.length).max() else {
+        return Ok(());
+    };
+    hub.require_level(Level::V0_8, "windows in alarm rules")?;
+    let age = hub.configuration()?.0.retention.age;
+    if length > age {
+        let [length, age] = [length, age].map(duration::to_text);
+        let reason = format!(
+            "a window of {length} needs more events than the hub keeps: retention.age is {age}"
+        );
+        return Err(HubError::new(ErrorCode::ArgumentInvalid, reason));
+    }
+    Ok(())
 }
 
 fn rule_not_found(name: &str) -> HubError {

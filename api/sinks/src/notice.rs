@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use roost_actors::sink::ALARM_OPEN;
+use roost_model::alarm::judged_measurement;
 use roost_model::routing::{Endpoint, LABEL_KEY, RoutedMessage, Subject as _};
 use roost_model::time::Zone;
 use roost_model::{HubName, Timestamp, abbreviate, duration};
@@ -207,11 +208,22 @@ impl<'m> Entry<'m> {
             return format!("no {missing} for {silent_for}");
         }
         let values = self.body["values"].as_object().into_iter().flatten();
-        let values = values.map(|(name, value)| match self.body["unit"].as_str() {
-            Some(unit) if name.starts_with("measurement(") => {
-                format!("{} {value} {unit}", operand_name(name))
+        let measurement = self.body["raiseWhen"].as_str().and_then(judged_measurement);
+        let values = values.map(|(operand, value)| {
+            let (function, rest) = operand.split_once("('").unwrap_or_default();
+            let (name, length) = rest.trim_end_matches("')").split_once("', '").unzip();
+            let text = match name.zip(length) {
+                Some((name, length)) => {
+                    format!("{function} {name} over {length} {}", rounded(value))
+                }
+                None => format!("{} {value}", operand_name(operand)),
+            };
+            let is_own = function == "measurement"
+                || function != "count" && name.is_some() && name == measurement.as_deref();
+            match self.body["unit"].as_str().filter(|_| is_own) {
+                Some(unit) => format!("{text} {unit}"),
+                None => text,
             }
-            _ => format!("{} {value}", operand_name(name)),
         });
         Vec::from_iter(values).join(", ")
     }
@@ -281,6 +293,17 @@ fn subject(first: &Entry<'_>, others: usize) -> String {
         0 => subject,
         _ => format!("{subject} and {others} more"),
     }
+}
+
+/// Shortens a long fraction, as of an average, to two places or three significant digits.
+fn rounded(value: &Value) -> f64 {
+    let number = value.as_f64().unwrap_or_default();
+    let text = if number.abs() < 1.0 {
+        format!("{number:.2e}")
+    } else {
+        format!("{number:.2}")
+    };
+    text.parse().unwrap_or(number)
 }
 
 /// Returns `temperature` for `$body.temperature` and for `measurement('temperature')`.

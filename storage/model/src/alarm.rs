@@ -11,6 +11,7 @@ mod members;
 mod mutes;
 mod reading;
 mod record;
+mod window;
 
 use std::time::Duration;
 
@@ -30,7 +31,9 @@ pub use self::reading::{MessageReader, Reading};
 pub use self::record::{
     AlarmCause, AlarmRecord, AlarmValues, HistoryPosition, PastAlarm, ValueCause,
 };
+pub use self::window::{NamedMeasurement, RuleWindow, WindowState, judged_measurement};
 use crate::codec::CodecError;
+pub use crate::condition::{WindowCall, WindowFunction, WindowSpan};
 use crate::document::AlarmRule;
 pub use crate::document::Severity;
 use crate::id::{DeviceId, Generation};

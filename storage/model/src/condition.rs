@@ -15,6 +15,7 @@ mod parser;
 mod twin_use;
 mod types;
 mod value;
+mod window;
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -30,7 +31,9 @@ use expression::{Expression, Step};
 pub use formula::Formula;
 pub(crate) use inputs::Input;
 pub use twin_use::TwinUse;
+pub(crate) use value::json_number;
 use value::{Type, Value};
+pub use window::{WindowCall, WindowFunction, WindowSpan};
 
 /// A condition whose syntax and types were checked.
 #[derive(Debug, Clone)]
@@ -69,6 +72,11 @@ pub trait Subject {
 
     /// Returns the reading that an alarm rule on a measurement is judging, or the `$value` of a formula.
     fn measurement(&self) -> Option<&Json> {
+        None
+    }
+
+    /// Computes a function of the window that ends with that reading.
+    fn window(&self, _call: &WindowCall) -> Option<f64> {
         None
     }
 

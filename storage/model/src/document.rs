@@ -40,7 +40,7 @@ use thiserror::Error;
 pub use self::access::{AccessSettings, NetworkList, PolicyList};
 pub use self::alarms::{AlarmRule, AlarmRules, AlarmSettings, find_measurement};
 pub use self::alarms::{
-    AlarmRuleSpec, AlarmTrigger, RuleOptions, Severity, ValueRule, ValueTrigger,
+    AlarmRuleSpec, AlarmTrigger, RuleGroup, RuleOptions, Severity, ValueRule, ValueTrigger,
 };
 pub use self::backup::BackupSettings;
 pub use self::ceilings::Ceilings;

@@ -35,7 +35,7 @@ pub struct ETag(pub u64);
 
 impl ETag {
     /// Derives a tag from a digest of the document, for one that has no stored version.
-    pub(crate) fn of_content(document: &impl bincode::Encode) -> Self {
+    pub fn of_content(document: &impl bincode::Encode) -> Self {
         let digest = digest::digest(&digest::SHA256, &codec::encode(1, document));
         let head = digest.as_ref().iter().take(8);
         Self(head.fold(0, |tag, byte| tag << 8 | u64::from(*byte)))

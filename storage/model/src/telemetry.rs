@@ -25,7 +25,8 @@ pub use measurement::{
 pub(crate) use measurement::{Envelope, plausible_time};
 pub use query::{EventQuery, ScanSummary};
 pub use report::{
-    Aggregate, Caveat, DeviceReadings, GroupKey, ReadingQuery, Report, ReportRow, StepLength, Steps,
+    Aggregate, Caveat, DeviceReadings, GroupKey, ReadingQuery, Report, ReportRow, SensorWindow,
+    StepLength, Steps, Unjudged, WindowSummary,
 };
 pub use series::{Aggregates, Series};
 pub use series::{ExactIntegers, ExactSeries};

@@ -48,7 +48,7 @@ mod update_twin;
 mod write_sessions;
 
 pub use alarm::{AcknowledgeAlarm, AlarmChange, ChangeAlarms};
-pub use alarm_evaluation::{AlarmEvaluation, EvaluateAlarms};
+pub use alarm_evaluation::{AlarmEvaluation, EvaluateAlarms, EvaluateWindows};
 pub(crate) use alarm_evaluation::{AlarmUpdate, ValueChange};
 pub use alarm_handling::HandleAlarms;
 pub use announce_stream::AnnounceStream;

@@ -99,6 +99,7 @@ macros::operations! {
 
     ChangeAlarms [25, 6] -> (), it.size_hint();
     EvaluateAlarms [25, 10] -> (), it.size_hint();
+    EvaluateWindows [33] -> (), it.0.size_hint() => Level::V0_8;
     AcknowledgeAlarm [25, 11] -> (), it.by.len();
     HandleAlarms [28] -> Vec<Option<AlarmRefusal>>, it.size_hint();
     RecordRelays [25, 12] -> (), it.size_hint();

@@ -7,6 +7,8 @@
 //!  timers that are due ──────────────────┘
 //! ```
 //!
+//! Each [`RuleGroup`] has a monitor and a cursor of its own. That of the rules with windows fills them first.
+//!
 //! The [`AlarmMonitor`](crate::AlarmMonitor) clears the alarms whose device has changed, or whose rule is gone.
 
 mod alarms;
@@ -24,13 +26,15 @@ mod senders;
 mod sources;
 mod survey;
 mod transition;
+mod window;
+mod windows;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roost_model::document::AlarmRules;
+use roost_model::document::{AlarmRules, RuleGroup};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::query::{Lookup, Program};
 use roost_model::{DeviceId, Level, SequenceNumber, Timestamp};
@@ -40,8 +44,9 @@ use self::coverage::Coverage;
 pub use self::dry_run::AlarmDryRun;
 use self::evaluator::Evaluator;
 use self::rule_set::RuleIndex;
-use self::rules::Rules;
+use self::rules::{Rule, Rules};
 pub use self::survey::RuleSurvey;
+use self::windows::Windows;
 use crate::change_feed::{Change, ChangeFeed};
 use crate::error::PartitionError;
 use crate::op::AlarmEvaluation;
@@ -53,8 +58,10 @@ use crate::table::identity::device_key;
 const STEP_ROWS: usize = 512;
 /// How often a cursor is stored that has passed only events without effect. A new leader reads these events again.
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
+/// Windows are filled this much further back, so that a reading that is a little older than its message needs no search.
+const FILL_MARGIN: Duration = Duration::from_mins(2);
 
-/// Follows one partition's stream under one version of the rules.
+/// Follows one partition's stream under one version of a group of rules.
 #[derive(Debug)]
 pub struct ValueMonitor {
     reader: Reader,
@@ -63,6 +70,8 @@ pub struct ValueMonitor {
     /// The devices and rules for which the last step has raised existing alarms.
     raised: Vec<(DeviceId, RuleIndex)>,
     feed: ChangeFeed,
+    /// While windows are being filled: the time from which they get events, and the next of those.
+    filling: Option<(Timestamp, SequenceNumber)>,
     /// The keyspace whose alarms are being loaded, and the last key that was read. `None` once all are loaded.
     loading: Option<(Keyspace, Option<Vec<u8>>)>,
     /// The devices whose alarms must be read again before the next event.
@@ -83,6 +92,8 @@ pub struct ValueStep {
     pub evaluation: Option<AlarmEvaluation>,
     /// Whether the next step has work without a new event.
     pub has_backlog: bool,
+    /// Whether the step has filled windows, which is background work.
+    pub is_filling: bool,
     /// The number of telemetry messages that were evaluated.
     pub messages: u64,
     /// The age of the last evaluated event if more are waiting, and otherwise zero.
@@ -97,12 +108,13 @@ impl ValueMonitor {
     pub fn new(
         reader: &Reader,
         rules: &AlarmRules,
+        group: RuleGroup,
         now: Timestamp,
         level: Level,
     ) -> Result<Self, PartitionError> {
         let feed = reader.follow_alarm_changes(Change::AlarmCleared);
-        let rules = Rules::compile(rules, now, level)?;
-        let cursor = reader.alarm_cursor()?;
+        let rules = Rules::compile(rules, group, now, level)?;
+        let cursor = reader.alarm_cursor(group)?;
         let starts_at = rules.starts_at().unwrap_or(Timestamp::MAX);
         let next = match cursor {
             Some(cursor) if cursor.saved_at >= starts_at => cursor.next,
@@ -113,14 +125,17 @@ impl ValueMonitor {
             }
         };
         let next = next.min(reader.bounds().next);
+        let survey = RuleSurvey {
+            reader: reader.clone(),
+            coverage: Arc::new(Mutex::new(Coverage::new(rules.all.len()))),
+            windows: Arc::new(Mutex::new(Windows::new(&rules))),
+            rules,
+        };
         Ok(Self {
             reader: reader.clone(),
-            evaluator: Evaluator::new(reader, &rules),
-            survey: RuleSurvey {
-                reader: reader.clone(),
-                coverage: Arc::new(Mutex::new(Coverage::new(rules.all.len()))),
-                rules,
-            },
+            evaluator: survey.evaluator(),
+            survey,
+            filling: None,
             raised: Vec::new(),
             feed,
             loading: Some((Keyspace::PendingAlarm, None)),
@@ -132,8 +147,35 @@ impl ValueMonitor {
         })
     }
 
-    /// Continues the timeouts of this leader's previous monitor, so that a change of one rule does not delay the others.
-    pub fn continue_from(&mut self, previous: Self) {
+    /// Continues the timeouts and windows of this leader's previous monitor, so that a change of one rule does not delay the
+    /// others. Keeps its coverage too, unless a rule may judge differently now.
+    pub fn continue_from(&mut self, mut previous: Self) {
+        // Windows cannot go back to events whose changes were not applied.
+        let is_applied =
+            previous.cursor == self.cursor && previous.evaluator.alarms.changes.is_empty();
+        if is_applied
+            && self
+                .survey
+                .windows
+                .lock()
+                .take_over(&mut previous.survey.windows.lock())
+        {
+            self.next = previous.next;
+        }
+        let coverage = Arc::clone(&previous.survey.coverage);
+        previous.take_changes(&mut coverage.lock());
+        drop(coverage);
+        let RuleSurvey {
+            rules, coverage, ..
+        } = previous.survey;
+        let same = |own: &Rule| rules.find(|it| it.coverage_etag == own.coverage_etag);
+        let positions: Option<Vec<_>> = self.survey.rules.all.iter().map(same).collect();
+        // A step of the survey may still be running, and its results would be lost.
+        if let Some(positions) = positions.filter(|_| is_applied && previous.raised.is_empty())
+            && let Some(coverage) = Arc::into_inner(coverage)
+        {
+            *self.survey.coverage.lock() = coverage.into_inner().select(&positions);
+        }
         self.evaluator.previous = previous
             .evaluator
             .previous
@@ -174,6 +216,10 @@ impl ValueMonitor {
         let coverage = Arc::clone(&self.survey.coverage);
         let coverage = &mut *coverage.lock();
         self.take_changes(coverage);
+        let reach = self.survey.windows.lock().unfilled_reach();
+        if let Some(reach) = reach {
+            return self.fill_windows(reach, coverage, step, now);
+        }
         if self.loading.is_some() {
             return self.load_page(now);
         }
@@ -204,12 +250,41 @@ impl ValueMonitor {
         Ok(())
     }
 
+    /// Adds some of the events that have arrived within `reach` before the cursor.
+    fn fill_windows(
+        &mut self,
+        reach: Duration,
+        coverage: &mut Coverage,
+        step: &mut ValueStep,
+        now: Timestamp,
+    ) -> Result<(), PartitionError> {
+        let waiting = self.reader.events(self.next, 1, 1)?.pop();
+        let cursor_at = waiting.map_or(now, |batch| batch.header.enqueued_at);
+        let (since, next) = if let Some(filling) = self.filling.take() {
+            filling
+        } else {
+            let since = cursor_at.saturating_sub(reach + FILL_MARGIN);
+            (since, self.reader.sequence_at_or_after(since)?)
+        };
+        let next = self
+            .evaluator
+            .evaluate(next..self.next, coverage, None)?
+            .next;
+        if next < self.next {
+            self.filling = Some((since, next));
+        } else {
+            self.survey.windows.lock().set_filled(since);
+        }
+        (step.is_filling, step.lag) = (true, now.since(cursor_at));
+        Ok(())
+    }
+
     /// Forgets what is known about changed devices and twins.
     fn take_changes(&mut self, coverage: &mut Coverage) {
         let rules = &self.survey.rules;
         let changed = self.feed.take_classified(usize::MAX);
         if self.feed.take_overflow() {
-            self.evaluator = Evaluator::new(&self.reader, rules);
+            self.evaluator = self.survey.evaluator();
             *coverage = Coverage::new(rules.all.len());
             self.outdated.clear();
             self.loading = Some((Keyspace::PendingAlarm, None));

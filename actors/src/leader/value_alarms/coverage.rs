@@ -3,7 +3,6 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use roost_model::document::AlarmRules;
 use roost_model::page::SortedPage;
 use roost_partition::RuleSurvey;
 use tokio::time::{Instant, sleep};
@@ -22,15 +21,14 @@ const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) async fn run_survey(
     leadership: &Leadership,
     survey: RuleSurvey,
-    rules: &AlarmRules,
+    rules: &[String],
 ) -> Result<Infallible, Refused> {
     let (hub, partition) = (leadership.context.hub.label(), leadership.partition());
-    let on_values = rules
-        .by_name
-        .iter()
-        .filter(|(_, rule)| rule.value.is_some());
-    let gauges =
-        Vec::from_iter(on_values.map(|(name, _)| RuleGauge::of_devices(&hub, partition, name)));
+    let gauges = Vec::from_iter(
+        rules
+            .iter()
+            .map(|it| RuleGauge::of_devices(&hub, partition, it)),
+    );
     loop {
         let (survey, started_at) = (survey.clone(), Instant::now());
         let (has_more, counts) = leadership
@@ -50,21 +48,20 @@ pub(super) async fn run_survey(
 }
 
 impl Leadership {
-    async fn alarm_survey(&self) -> Result<Option<RuleSurvey>, Refused> {
+    async fn alarm_surveys(&self) -> Result<Vec<RuleSurvey>, Refused> {
         self.barrier().await?;
-        Ok(self.state.alarm_survey.lock().clone())
+        Ok(self.state.alarm_surveys.lock().values().cloned().collect())
     }
 }
 
 impl ServeAtLeader for SurveyAlarmRules {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let Some(survey) = leadership.alarm_survey().await? else {
-            return Ok(Vec::new());
-        };
+        let surveys = leadership.alarm_surveys().await?;
         let counts = leadership.read(move |_| {
-            let counts = survey.counts();
-            self.raise
-                .map_or(Ok(()), |rule| survey.raise_existing(rule))?;
+            let counts = surveys.iter().flat_map(RuleSurvey::counts).collect();
+            if let Some(rule) = self.raise {
+                surveys.iter().try_for_each(|it| it.raise_existing(rule))?;
+            }
             Ok(counts)
         });
         counts.await
@@ -73,14 +70,15 @@ impl ServeAtLeader for SurveyAlarmRules {
 
 impl ServeAtLeader for ListUnjudged {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        match leadership.alarm_survey().await? {
-            Some(survey) => {
-                leadership
-                    .read(move |_| survey.unjudged(self.rule, &self.range))
-                    .await
+        let surveys = leadership.alarm_surveys().await?;
+        let page = leadership.read(move |_| {
+            let mut page = SortedPage::new(&self.range);
+            for survey in surveys {
+                page.merge(survey.unjudged(self.rule, &self.range)?);
             }
-            None => Ok(SortedPage::new(&self.range)),
-        }
+            Ok(page)
+        });
+        page.await
     }
 }
 
@@ -95,12 +93,12 @@ impl ServeAtLeader for ListUrgentAlarms {
 impl ServeAtLeader for ListUrgentAlarmsByPrefix {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let Self(request, prefix) = self;
-        let survey = leadership.alarm_survey().await?;
+        let surveys = leadership.alarm_surveys().await?;
         let page = leadership.read(move |reader| {
             let mut page = reader
                 .urgent_alarms(&request.filter, &prefix, &request.range)?
                 .map(|alarm| (alarm, None));
-            if let Some(survey) = survey.filter(|_| request.with_latest_values) {
+            for survey in surveys.iter().filter(|_| request.with_latest_values) {
                 survey.add_latest_values(&mut page)?;
             }
             Ok(page)

@@ -32,11 +32,8 @@ impl ServeAtLeader for InspectAlarmRule {
 impl ServeAtLeader for InspectMeasurementRule {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let Self(request, measurement) = self;
-        let decoders = leadership.context.stored::<AlarmRules>().decoders;
-        let mut rules = AlarmRules {
-            decoders,
-            ..AlarmRules::default()
-        };
+        let mut rules = leadership.context.stored::<AlarmRules>();
+        rules.by_name.clear();
         rules
             .measurements
             .extend(request.rule.measurement().zip(measurement.map(|it| *it)));

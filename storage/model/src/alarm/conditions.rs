@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use serde_json::Value as Json;
 
@@ -12,9 +11,10 @@ use super::fault::{self, Fault, FaultKind};
 use super::item::Item;
 use super::reading::{MessageReader, Reading};
 use super::record::{AlarmCause, AlarmValues, ValueCause};
+use super::window::{NamedMeasurement, RuleWindow, find_named};
 use crate::body::Decoders;
 use crate::condition::{AlarmCondition, AlarmOperand, Input};
-use crate::document::{InvalidDocument, RuleOptions, ValueRule, find_measurement};
+use crate::document::{InvalidDocument, RuleOptions, ValueRule};
 use crate::excerpt::shorten;
 use crate::level::Level;
 use crate::telemetry::{Measurement, plausible_time};
@@ -35,8 +35,9 @@ pub struct ValueConditions {
     has_times: bool,
     tests_every_item: bool,
     has_sources: bool,
-    /// The measurement as the conditions write it, and its definition. Each of its readings is an item.
-    measurement: Option<(Arc<str>, Measurement)>,
+    /// Each of its readings is an item.
+    measurement: Option<NamedMeasurement>,
+    windows: Vec<RuleWindow>,
     raise_when: String,
     revision: Timestamp,
     level: Level,
@@ -80,15 +81,10 @@ impl ValueConditions {
     ) -> Result<Self, InvalidDocument> {
         let presence = options.presence_trigger()?;
         let (raise, clear) = presence.as_ref().unwrap_or(&rule.trigger).compile()?;
-        let mut measurement = None;
-        for input in &raise.inputs {
-            if let Some(name) = input.measurement() {
-                measurement = Some((
-                    input.name.as_str().into(),
-                    find_measurement(measurements, name)?.clone(),
-                ));
-            }
-        }
+        let name = raise.measurement();
+        let measurement = name.map(|it| find_named(measurements, it)).transpose()?;
+        let inputs = [&raise].into_iter().chain(&clear).flat_map(|it| &it.inputs);
+        let windows = RuleWindow::all_of(inputs, name.unwrap_or_default(), measurements)?;
         let [per, time] = options.compile()?;
         let is_shared = |input: &Input| raise.inputs.iter().any(|it| it.name == input.name);
         let mut fields = clear
@@ -112,6 +108,7 @@ impl ValueConditions {
             tests_every_item: options.tests_every_item || level >= Level::V0_8 && selects_items,
             has_sources: level >= Level::V0_8 && has_sources,
             measurement,
+            windows,
             raise_when: shorten(&rule.trigger.raise_when, MAX_TEXT_BYTES).to_owned(),
             revision: rule.revision,
             level,
@@ -124,10 +121,7 @@ impl ValueConditions {
         decoders: Decoders,
     ) -> MessageReader {
         let all = Vec::from_iter(all);
-        let measurements = Vec::from_iter(
-            all.iter()
-                .filter_map(|it| Some(&it.measurement.as_ref()?.1)),
-        );
+        let measurements = Vec::from_iter(all.iter().flat_map(|it| it.definitions()));
         MessageReader::of_inputs(
             all.iter().flat_map(|it| it.inputs()),
             &measurements,
@@ -143,8 +137,10 @@ impl ValueConditions {
     /// Returns whether the other methods need the sender's twin for this message. If not, pass null.
     pub fn needs_twin(&self, reading: &Reading<'_>) -> bool {
         // Any number stands for the readings of a measurement.
-        let item = Item::of_measurement(reading, Some(0.0));
-        let needs_twin = |condition: &AlarmCondition| condition.needs_twin(&item);
+        let item = Item::of_measurement(reading, Some(0.0), &[]);
+        let needs_twin = |it: &AlarmCondition| {
+            it.needs_twin(&item) || !self.windows.is_empty() && it.condition.reads_twin()
+        };
         needs_twin(&self.raise) || self.clear.as_ref().is_some_and(needs_twin)
     }
 
@@ -165,8 +161,19 @@ impl ValueConditions {
         (self.has_sources && !resets).then(|| item.reading.source())
     }
 
-    pub fn reads_measurement(&self) -> bool {
-        self.measurement.is_some()
+    /// Returns the measurement at whose readings the rule is judged.
+    pub fn measurement(&self) -> Option<&NamedMeasurement> {
+        self.measurement.as_ref()
+    }
+
+    /// Returns the definitions of all measurements that the rule reads.
+    pub fn definitions(&self) -> impl Iterator<Item = &Measurement> {
+        let windows = self.windows.iter().map(|it| &it.measurement);
+        self.measurement.iter().chain(windows).map(|(_, it)| it)
+    }
+
+    pub fn windows(&self) -> &[RuleWindow] {
+        &self.windows
     }
 
     /// Returns whether an alarm remembers the topics, modules and components that keep it open.
@@ -193,7 +200,7 @@ impl ValueConditions {
             AlarmCause::SilentField { field: earlier, .. } => earlier == field,
             AlarmCause::Silence { .. } => false,
         };
-        is_same_rule && self.reads_measurement() && self.level >= Level::V0_8
+        is_same_rule && self.measurement.is_some() && self.level >= Level::V0_8
     }
 
     /// Returns whether a reading can be older than its message.
@@ -230,8 +237,8 @@ impl ValueConditions {
         twin: &Json,
         visit: &mut dyn FnMut(&Item<'_, '_>, Verdict),
     ) {
-        if let Some((name, measurement)) = &self.measurement {
-            return self.judge_readings(reading, twin, (name, measurement), visit);
+        if let Some(measurement) = &self.measurement {
+            return self.judge_readings(reading, twin, measurement, visit);
         }
         if !self.tests_every_item {
             let item = Item::whole(reading);
@@ -258,22 +265,28 @@ impl ValueConditions {
         &self,
         reading: &Reading<'_>,
         twin: &Json,
-        (name, measurement): (&Arc<str>, &Measurement),
+        named @ (name, measurement): &NamedMeasurement,
         visit: &mut dyn FnMut(&Item<'_, '_>, Verdict),
     ) {
         let of_fault = |fault| Verdict {
             fault: Some(fault),
             ..Verdict::default()
         };
-        let readings = reading.readings_of(name, measurement);
+        let readings = reading.readings_of(named);
         if readings.is_empty()
             && let Some(cause) = reading.fault_of_whole_body()
         {
             visit(&Item::whole(reading), of_fault(fault::of_unreadable(cause)));
         }
-        let judged = readings.iter().filter_map(|found| {
-            let item = Item::of_measurement(reading, found.value.as_ref().ok().copied());
+        let judged = readings.iter().enumerate().filter_map(|(index, found)| {
+            let value = found.value.as_ref().ok().copied();
+            let item = Item::of_measurement(reading, value, reading.windows_at(name, index));
+            let mut summaries = self.windows.iter().filter_map(|it| item.summary(&it.span));
             let mut verdict = match &found.value {
+                Ok(_) if let Some(cause) = summaries.find_map(|it| it.err()) => Verdict {
+                    fault: fault::of_unjudged(cause),
+                    ..Verdict::default()
+                },
                 Ok(_) => self.verdict(&item, twin)?,
                 Err(cause) => of_fault(fault::of_reading(name, measurement, cause, self.level)),
             };
@@ -381,9 +394,12 @@ impl ValueConditions {
     /// Adds a message to the counts of a dry run.
     pub fn count(&self, reading: &Reading<'_>, twin: &Json, run: &mut DryRun) {
         let (mut is_evaluated, mut is_matched, mut overlaps) = (false, false, false);
-        let mut has_item = false;
+        let mut measured = BTreeSet::new();
         self.judge(reading, twin, &mut |item, verdict| {
-            has_item = true;
+            let is_found =
+                |it: &&Input| it.measurement().is_some() || it.value(item, twin).is_some();
+            let inputs = self.inputs().filter(|it| it.any_measurement().is_some());
+            measured.extend(inputs.filter(is_found).map(|it| &it.name));
             let is_true = verdict.true_branches != 0;
             is_evaluated |= is_true || verdict.false_branches != 0;
             is_matched |= is_true;
@@ -408,9 +424,8 @@ impl ValueConditions {
             if input.is_optional || earlier.any(|it| !it.is_optional && it.name == input.name) {
                 continue;
             }
-            let count = u64::from(
-                input.value(reading, twin).is_some() || has_item && input.measurement().is_some(),
-            );
+            let count =
+                u64::from(input.value(reading, twin).is_some() || measured.contains(&input.name));
             if let Some(sum) = run.inputs.get_mut(&input.name) {
                 *sum += count;
             } else {

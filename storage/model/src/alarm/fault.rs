@@ -8,7 +8,7 @@ use crate::body::Unreadable;
 use crate::condition::{AlarmCondition, Subject as _};
 use crate::id::{DEVICE_PLACEHOLDER, DeviceId};
 use crate::level::Level;
-use crate::telemetry::{InvalidReading, Measurement};
+use crate::telemetry::{InvalidReading, Measurement, Unjudged};
 use crate::time::Timestamp;
 
 /// A reason why a rule may miss an alarm.
@@ -45,6 +45,12 @@ pub enum FaultKind {
     OutOfRange,
     /// Two sources of a measurement disagree. Since level 11.
     Conflict,
+    /// A limit leaves no room for a sensor's window. Since level 11.
+    TooManyWindows,
+    /// Most windows hold one reading. Only dry runs report this, since level 11.
+    SparseWindows,
+    /// Filling the windows takes long. Only dry runs report this, since level 11.
+    LargeWindows,
 }
 
 /// A device that a rule cannot judge.
@@ -68,6 +74,14 @@ pub struct CoverageCounts {
     pub meeting: u64,
     /// Whether some devices have yet to be examined.
     pub is_partial: bool,
+}
+
+impl Fault {
+    pub fn stuck_clock() -> Self {
+        FaultKind::BadTime.with_text(
+            "a reading has the time of an earlier one with another value, and is skipped: is the clock stuck?",
+        )
+    }
 }
 
 impl CoverageCounts {
@@ -98,6 +112,9 @@ impl FaultKind {
             Self::Unreadable => "unreadable",
             Self::OutOfRange => "outOfRange",
             Self::Conflict => "conflict",
+            Self::TooManyWindows => "tooManyWindows",
+            Self::SparseWindows => "sparseWindows",
+            Self::LargeWindows => "largeWindows",
         }
     }
 
@@ -177,6 +194,18 @@ pub(super) fn of_reading(
         InvalidReading::NoSensor | InvalidReading::Conflict(_) => FaultKind::BadSensor,
     };
     kind.with_text(format!("{name} {}", measurement.describe(cause)))
+}
+
+/// Explains why a rule with windows skips a reading, unless that is harmless.
+pub(super) fn of_unjudged(cause: Unjudged) -> Option<Fault> {
+    Some(match cause {
+        Unjudged::Repeated => return None,
+        Unjudged::StuckClock => Fault::stuck_clock(),
+        Unjudged::Late => FaultKind::BadTime
+            .with_text("a reading is older than the sensor's newest, so it is added to the window but not judged"),
+        Unjudged::NoRoom => FaultKind::TooManyWindows
+            .with_text("the device or its partition has too many windows, so this sensor raises no alarm"),
+    })
 }
 
 /// Finds a field that the message would have if `{deviceId}` stood for another name, as when a gateway publishes for a

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use serde_json::Value as Json;
 
 use super::reading::Reading;
-use crate::condition::{Input, Subject};
+use super::window::WindowState;
+use crate::condition::{Input, Subject, WindowCall, WindowSpan, json_number};
+use crate::telemetry::{Unjudged, WindowSummary};
 
 /// The values that a field selects, each with its index in every array on its path.
 type Matches<'a> = Vec<(Vec<usize>, &'a Json)>;
@@ -19,6 +21,7 @@ pub struct Item<'a, 'm> {
     values: Option<BTreeMap<&'a str, &'a Json>>,
     /// The value of the rule's measurement.
     measurement: Option<Json>,
+    windows: &'a [WindowState],
 }
 
 impl<'a, 'm> Item<'a, 'm> {
@@ -27,23 +30,26 @@ impl<'a, 'm> Item<'a, 'm> {
             reading,
             values: None,
             measurement: None,
+            windows: &[],
         }
     }
 
     /// `value` is `None` for an invalid reading.
-    pub(super) fn of_measurement(reading: &'a Reading<'m>, value: Option<f64>) -> Self {
-        // A whole number is written without a fraction, as devices send it.
-        let json = |value: f64| {
-            if f64::from(value as i32) == value {
-                Json::from(value as i32)
-            } else {
-                Json::from(value)
-            }
-        };
+    pub(super) fn of_measurement(
+        reading: &'a Reading<'m>,
+        value: Option<f64>,
+        windows: &'a [WindowState],
+    ) -> Self {
         Self {
-            measurement: value.map(json),
+            measurement: value.map(json_number),
+            windows,
             ..Self::whole(reading)
         }
+    }
+
+    pub(super) fn summary(&self, span: &WindowSpan) -> Option<&Result<WindowSummary, Unjudged>> {
+        let state = self.windows.iter().find(|it| *it.span == *span)?;
+        Some(&state.summary)
     }
 
     /// Returns the items that have a field of `tested`, in order, or else the whole message. `all` includes `tested`.
@@ -76,9 +82,8 @@ impl<'a, 'm> Item<'a, 'm> {
                     .then_some((*name, *value))
             });
             Self {
-                reading,
                 values: Some(values.collect()),
-                measurement: None,
+                ..Self::whole(reading)
             }
         });
         items.collect()
@@ -117,6 +122,13 @@ impl Subject for Item<'_, '_> {
 
     fn measurement(&self) -> Option<&Json> {
         self.measurement.as_ref()
+    }
+
+    fn window(&self, call: &WindowCall) -> Option<f64> {
+        self.summary(&call.span)?
+            .as_ref()
+            .ok()?
+            .value(call.function)
     }
 
     fn reads_decimal_text(&self) -> bool {

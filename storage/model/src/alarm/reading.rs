@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 
 use super::members::MemberParser;
+use super::window::{NamedMeasurement, WindowState};
 use crate::body::{Decoders, Payload, Unreadable};
 use crate::condition::{Input, Subject};
 use crate::event::Record;
@@ -52,6 +53,8 @@ pub struct Reading<'a> {
     message: OnceCell<Option<Message>>,
     fields: OnceCell<Result<Fields<'a>, Unreadable>>,
     measured: Measured,
+    /// Sorted by their readings.
+    windows: Vec<WindowState>,
 }
 
 /// The readings of each measurement that a rule has read, in a list that can grow while its items are borrowed.
@@ -72,7 +75,7 @@ impl MessageReader {
         decoders: Decoders,
     ) -> Self {
         let mut fields = inputs
-            .filter(|input| input.is_in_body() && input.measurement().is_none())
+            .filter(|input| input.is_in_body() && input.any_measurement().is_none())
             .peekable();
         let has_fields = fields.peek().is_some();
         let members = fields.map(|input| input.body_member().map(|name| vec![name]));
@@ -115,6 +118,7 @@ impl MessageReader {
             message: OnceCell::new(),
             fields: OnceCell::new(),
             measured: Measured::default(),
+            windows: Vec::new(),
         }
     }
 }
@@ -155,11 +159,21 @@ impl<'a> Reading<'a> {
             && matches!(self.decoded(), Err(Unreadable::Binary))
     }
 
-    pub(super) fn readings_of(
-        &self,
-        name: &Arc<str>,
-        measurement: &Measurement,
-    ) -> &[SensorReading] {
+    /// Sets the windows by which rules judge the message's readings.
+    pub fn set_windows(&mut self, mut states: Vec<WindowState>) {
+        states.sort_by(|left, right| left.reading.cmp(&right.reading));
+        self.windows = states;
+    }
+
+    /// Returns the windows as of one of the [readings of a measurement](Self::readings_of).
+    pub(super) fn windows_at(&self, name: &str, index: usize) -> &[WindowState] {
+        let order = |it: &WindowState| (&*it.reading.0, it.reading.1).cmp(&(name, index));
+        let rest = &self.windows[self.windows.partition_point(|it| order(it).is_lt())..];
+        &rest[..rest.partition_point(|it| order(it).is_eq())]
+    }
+
+    /// Like [`Self::measure`], but reads each measurement once, and finds nothing in an unreadable body.
+    pub fn readings_of(&self, (name, measurement): &NamedMeasurement) -> &[SensorReading] {
         let mut list = &self.measured;
         loop {
             let (known, readings) = list.first.get_or_init(|| {

@@ -1,4 +1,5 @@
-//! The conditions of alarm rules. They are those of routes, with `field('NAME')`, `measurement('NAME')` and any `$body` path.
+//! The conditions of alarm rules. They are those of routes, with `field('NAME')`, `measurement('NAME')`, windows and any
+//! `$body` path.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -11,6 +12,7 @@ use super::inputs::Input;
 use super::lexer::{Token, tokenize};
 use super::types::Expectation;
 use super::value::{Type, Value};
+use super::window::WindowFunction;
 use super::{Condition, Dialect, InvalidCondition, Subject, Truth};
 use crate::event::SystemProperty;
 use crate::id::DEVICE_PLACEHOLDER;
@@ -149,6 +151,12 @@ impl AlarmCondition {
             .find_map(|branch| branch.unusable_value(subject))
     }
 
+    /// Returns the measurement at whose readings the condition is judged: that of `measurement`, or else of the first window.
+    pub(crate) fn measurement(&self) -> Option<&str> {
+        let plain = self.inputs.iter().find_map(Input::measurement);
+        plain.or_else(|| self.inputs.iter().find_map(Input::any_measurement))
+    }
+
     /// Returns the numbers with which the terms of the condition compare its measurement.
     pub(crate) fn measurement_thresholds(&self) -> Vec<f64> {
         let alternatives = operands(&self.condition.expression, Operator::Or);
@@ -230,13 +238,22 @@ impl AlarmCondition {
         {
             warnings.push("has {deviceId} outside field(), where it is not replaced: write 'a/' || $connectionDeviceId".to_owned());
         }
-        for Input { name, .. } in &self.inputs {
+        for input @ Input { name, .. } in &self.inputs {
             let own = comparisons.iter().filter(|found| found.0 == *name);
             let bounds = Vec::from_iter(own.filter_map(|(_, operator, constant)| match constant {
                 Value::Number(number) => Some((*operator, *number)),
                 _ => None,
             }));
-            if !is_satisfiable(&bounds) {
+            let counts_own = input.window().is_some_and(|it| {
+                it.function == WindowFunction::Count
+                    && Some(&*it.span.measurement) == self.measurement()
+            });
+            let with_own = [&bounds[..], &[(Operator::GreaterOrEqual, 1.0)]].concat();
+            if counts_own && !is_satisfiable(&with_own) {
+                warnings.push(format!(
+                    "is never true, because {name} includes the reading that is judged: use a rule on silence"
+                ));
+            } else if !is_satisfiable(&bounds) {
                 warnings.push(format!(
                     "is never true, because no value of {name} meets all of its comparisons"
                 ));

@@ -42,6 +42,7 @@ impl Expression {
             ),
             Self::Field(name) => json(subject.field(name)),
             Self::Measurement(_) | Self::Selected => json(subject.measurement()),
+            Self::Window(call) => subject.window(call).map_or(Value::Undefined, Value::number),
             Self::Item(path) => json(subject.item().and_then(|item| follow(item, path, false))),
             Self::Twin(path) => json(follow(twin, path, true)),
             Self::NonNull(operand) => match operand.evaluate(subject, twin, budget) {

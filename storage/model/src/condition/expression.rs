@@ -2,6 +2,7 @@
 
 use super::function::Function;
 use super::value::{Type, Value};
+use super::window::WindowCall;
 
 #[derive(Debug, Clone)]
 pub(super) enum Expression {
@@ -17,6 +18,8 @@ pub(super) enum Expression {
     Field(String),
     /// `measurement('name')`
     Measurement(String),
+    /// `avg('name', '15m')`
+    Window(Box<WindowCall>),
     /// `$value`
     Selected,
     Item(Vec<Step>),
@@ -31,9 +34,12 @@ pub(super) enum Expression {
 }
 
 impl Expression {
-    /// Returns whether this is a value in the message's body.
+    /// Returns whether this is a value in the message's body, or is computed from such values.
     pub(super) fn is_in_body(&self) -> bool {
-        matches!(self, Self::Body(_) | Self::Field(_) | Self::Measurement(_))
+        matches!(
+            self,
+            Self::Body(_) | Self::Field(_) | Self::Measurement(_) | Self::Window(_)
+        )
     }
 }
 

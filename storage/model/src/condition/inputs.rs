@@ -8,6 +8,8 @@ use super::Subject;
 use super::evaluate::follow;
 use super::expression::{Expression, Operator, Step};
 use super::lexer::{Token, tokenize};
+use super::value::json_number;
+use super::window::WindowCall;
 
 /// A property, or a value in the body or the twin.
 #[derive(Debug, Clone)]
@@ -44,6 +46,11 @@ impl Input {
         format!("field({})", quote(field))
     }
 
+    /// Returns how a condition writes the reading of a measurement.
+    pub(crate) fn name_of_measurement(name: &str) -> String {
+        format!("measurement({})", quote(name))
+    }
+
     /// Returns the argument of `field`.
     pub(crate) fn field(&self) -> Option<&str> {
         match &self.expression {
@@ -58,6 +65,19 @@ impl Input {
             Expression::Measurement(name) => Some(name),
             _ => None,
         }
+    }
+
+    pub(crate) fn window(&self) -> Option<&WindowCall> {
+        match &self.expression {
+            Expression::Window(call) => Some(call),
+            _ => None,
+        }
+    }
+
+    /// Returns the measurement of `measurement` or of a window.
+    pub(crate) fn any_measurement(&self) -> Option<&str> {
+        let of_window = self.window().map(|call| call.span.measurement.as_str());
+        self.measurement().or(of_window)
     }
 
     /// Returns the name that a `$body` path or a field has in a device's history, without a topic for the former.
@@ -102,6 +122,9 @@ impl Input {
             }
             Expression::Field(name) => return subject.field(name).map(Cow::Borrowed),
             Expression::Measurement(_) => return subject.measurement().map(Cow::Borrowed),
+            Expression::Window(call) => {
+                return subject.window(call).map(json_number).map(Cow::Owned);
+            }
             Expression::Twin(path) => return follow(twin, path, true).map(Cow::Borrowed),
             Expression::Application(name) => application(name),
             Expression::System(name) => subject.system_property(name),
@@ -150,7 +173,11 @@ fn collect(expression: &Expression, is_optional: bool, inputs: &mut Vec<Input>) 
         Expression::Item(path) => path_name("$item", path),
         Expression::Twin(path) => path_name("$twin", path),
         Expression::Field(name) => Input::name_of_field(name),
-        Expression::Measurement(name) => format!("measurement({})", quote(name)),
+        Expression::Measurement(name) => Input::name_of_measurement(name),
+        Expression::Window(call) => {
+            let [name, length] = [&call.span.measurement, &call.length].map(|it| quote(it));
+            format!("{}({name}, {length})", call.function.name())
+        }
     };
     match inputs.iter_mut().find(|input| input.name == name) {
         Some(input) => input.is_optional &= is_optional,

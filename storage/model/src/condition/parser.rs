@@ -6,6 +6,7 @@ use super::expression::{Expression, Operator, Step};
 use super::function::Function;
 use super::lexer::{Spanned, Token, malformed_number, tokenize};
 use super::value::{Type, Value};
+use super::window::{WindowCall, WindowFunction};
 use super::{Condition, Dialect, SpannedError};
 use crate::limits::MAX_CONDITION_DEPTH;
 
@@ -229,7 +230,10 @@ impl<'p> Parser<'p> {
             if self.dialect == Dialect::Alarm && word.eq_ignore_ascii_case("measurement") {
                 return self.named_value("measurement", Expression::Measurement);
             }
-            return self.call(word, range);
+            return match WindowFunction::named(word).filter(|_| self.dialect == Dialect::Alarm) {
+                Some(function) => self.window(function),
+                None => self.call(word, range),
+            };
         }
         let (root, fields) = word.split_at(word.find('.').unwrap_or(word.len()));
         if root.eq_ignore_ascii_case("$body") {
@@ -314,12 +318,30 @@ impl<'p> Parser<'p> {
         kind: &str,
         expression: fn(String) -> Expression,
     ) -> Result<(Expression, Type), SpannedError> {
-        let Some(Token::Text(name)) = self.peek() else {
-            return Err(self.expected(&format!("the name of a {kind} in quotes")));
+        let name = self.literal(&format!("the name of a {kind} in quotes"))?;
+        self.require(')')?;
+        Ok((expression(name.to_owned()), Type::Any))
+    }
+
+    /// Parses the rest of `avg('name', 'length')`.
+    fn window(&mut self, function: WindowFunction) -> Result<(Expression, Type), SpannedError> {
+        let name = self.literal("the name of a measurement in quotes (define one for a field)")?;
+        if !self.accept(',') {
+            return Err(self.expected("a comma and a length such as '15m'"));
+        }
+        let range = self.next_range();
+        let length = self.literal("a length in quotes, such as '15m'")?;
+        let call = WindowCall::new(function, name, length).map_err(|it| SpannedError(it, range))?;
+        self.require(')')?;
+        Ok((Expression::Window(Box::new(call)), Type::Number))
+    }
+
+    fn literal(&mut self, description: &str) -> Result<&'p str, SpannedError> {
+        let Some(Token::Text(text)) = self.peek() else {
+            return Err(self.expected(description));
         };
         self.advance();
-        self.require(')')?;
-        Ok((expression(name.clone()), Type::Any))
+        Ok(text)
     }
 
     /// Parses a call after its `(`.

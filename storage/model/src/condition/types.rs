@@ -88,7 +88,9 @@ fn collect(expression: &Expression, expected: Type, all: &mut Vec<Expectation>) 
 fn type_of(expression: &Expression) -> Type {
     match expression {
         Expression::Constant(Value::Bool(_)) | Expression::Not(_) => Type::Bool,
-        Expression::Constant(Value::Number(_)) | Expression::Negate(_) => Type::Number,
+        Expression::Constant(Value::Number(_)) | Expression::Negate(_) | Expression::Window(_) => {
+            Type::Number
+        }
         // A decimal number in quotes can be compared with both types.
         Expression::Constant(text @ Value::Text(_)) if text.clone().into_decimal() == *text => {
             Type::Text

@@ -92,3 +92,12 @@ impl fmt::Display for Type {
         })
     }
 }
+
+/// Converts a reading to JSON. A whole number is written without a fraction, as devices send it.
+pub(crate) fn json_number(value: f64) -> Json {
+    if f64::from(value as i32) == value {
+        Json::from(value as i32)
+    } else {
+        Json::from(value)
+    }
+}

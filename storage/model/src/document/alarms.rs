@@ -10,7 +10,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
-pub use self::measurements::find_measurement;
+pub use self::measurements::{RuleGroup, find_measurement};
 pub use self::options::RuleOptions;
 pub use self::trigger::{AlarmTrigger, Severity, ValueRule, ValueTrigger};
 use super::section::check_ranges;
@@ -171,7 +171,7 @@ impl AlarmRules {
     }
 
     /// Like [`AlarmRules::put`], for both kinds. A rule on values keeps its revision unless `raise_when`,
-    /// `per` or `field` changes.
+    /// `per`, `field` or its [group](RuleGroup) changes.
     ///
     /// # Errors
     /// Fails if the name, a duration or a condition is invalid.
@@ -208,6 +208,7 @@ impl AlarmRules {
                 .and_then(|rule| rule.value.as_ref())
                 .filter(|value| {
                     AlarmCondition::is_same(&value.trigger.raise_when, &trigger.raise_when)
+                        && value.trigger.windows().is_empty() == trigger.windows().is_empty()
                 });
             ValueRule {
                 trigger,

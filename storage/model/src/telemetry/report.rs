@@ -13,6 +13,7 @@ mod readings;
 mod sensor;
 mod steps;
 mod summary;
+mod window;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -24,6 +25,7 @@ pub use self::readings::DeviceReadings;
 pub use self::steps::{StepLength, Steps};
 pub use self::summary::Aggregate;
 use self::summary::Summary;
+pub use self::window::{SensorWindow, Unjudged, WindowSummary};
 use crate::telemetry::SensorReading;
 use crate::time::Timestamp;
 

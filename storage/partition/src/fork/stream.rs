@@ -25,7 +25,7 @@ pub(super) fn jump_to(
     batch: &mut Batch,
 ) -> Result<(), PartitionError> {
     advance_route_workers(rows, row, next, at, batch)?;
-    advance_alarm_cursor(rows, row, next, batch)?;
+    advance_alarm_cursors(rows, row, next, batch)?;
     close_window(rows, row, next, batch)?;
     let mut tail = TailWriter::new(rows, Tail::read(rows, row)?);
     tail.spill(batch);
@@ -67,15 +67,17 @@ fn advance_route_workers(
     Ok(())
 }
 
-/// Does the same for the cursor of the alarm rules.
-fn advance_alarm_cursor(
+/// Does the same for the cursors of the alarm rules.
+fn advance_alarm_cursors(
     rows: &Rows,
     row: &PartitionRow,
     next: SequenceNumber,
     batch: &mut Batch,
 ) -> Result<(), PartitionError> {
-    let suffix = entry::suffix(&alarm::cursor_key());
-    if let Some(stored) = rows.get(PARTITION, &suffix)? {
+    for suffix in alarm::cursor_keys().iter().map(entry::suffix) {
+        let Some(stored) = rows.get(PARTITION, &suffix)? else {
+            continue;
+        };
         let cursor: AlarmCursor = entry::decode_internal(&stored)?;
         if cursor.next >= row.next {
             let advanced = entry::encode_internal(&AlarmCursor { next, ..cursor });

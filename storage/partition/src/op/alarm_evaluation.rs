@@ -7,6 +7,7 @@ use roost_model::alarm::{
     AlarmCause, AlarmId, AlarmMutes, AlarmProgress, AlarmRecord, AlarmSources, ClearReason,
     Severity,
 };
+use roost_model::document::RuleGroup;
 use roost_model::kv::Keyspace;
 use roost_model::{DeviceId, Timestamp};
 
@@ -24,6 +25,10 @@ pub struct EvaluateAlarms {
     pub hub: String,
     pub evaluation: Box<AlarmEvaluation>,
 }
+
+/// Like [`EvaluateAlarms`], with the cursor of the rules that have windows.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct EvaluateWindows(pub EvaluateAlarms);
 
 /// One step of a [`ValueMonitor`](crate::ValueMonitor).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -112,14 +117,24 @@ impl EvaluateAlarms {
     }
 
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
-        if context.entry::<AlarmCursor>(&cursor_key())? != self.evaluation.from {
+        self.apply_for(RuleGroup::Plain, context)
+    }
+
+    fn apply_for(self, group: RuleGroup, context: &mut Context<'_>) -> Result<(), Stop> {
+        if context.entry::<AlarmCursor>(&cursor_key(group))? != self.evaluation.from {
             return Err(OperationError::StaleEvaluation.into());
         }
-        context.put_entry(&cursor_key(), &self.evaluation.to);
+        context.put_entry(&cursor_key(group), &self.evaluation.to);
         for change in self.evaluation.changes {
             change.apply(&self.hub, context)?;
         }
         Ok(())
+    }
+}
+
+impl EvaluateWindows {
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
+        self.0.apply_for(RuleGroup::Windowed, context)
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::BytesMut;
 use roost_model::alarm::{AlarmFilter, AlarmId, AlarmRecord, HistoryPosition, PastAlarm};
+use roost_model::document::RuleGroup;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::page::{PageRange, SortedPage};
 use roost_model::routing::Message;
@@ -156,8 +157,11 @@ impl Reader {
         )
     }
 
-    pub(crate) fn alarm_cursor(&self) -> Result<Option<AlarmCursor>, PartitionError> {
-        self.internal_entry(&alarm::cursor_key())
+    pub(crate) fn alarm_cursor(
+        &self,
+        group: RuleGroup,
+    ) -> Result<Option<AlarmCursor>, PartitionError> {
+        self.internal_entry(&alarm::cursor_key(group))
     }
 
     /// Like [`Reader::follow_changes`], with one kind of change to alarms instead of those to sessions.

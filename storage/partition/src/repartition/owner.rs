@@ -99,7 +99,9 @@ fn of_entry(suffix: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionE
         Keyspace::Partition if key == entry::retained_limits_key() => Owner::All,
         Keyspace::Partition if key == ForkPoint::key() || key == Gaps::key() => Owner::Source,
         // Like events, past alarms stay where they were written.
-        Keyspace::Partition if key == alarm::cursor_key() || key == alarm::history_head_key() => {
+        Keyspace::Partition
+            if alarm::cursor_keys().contains(&key) || key == alarm::history_head_key() =>
+        {
             Owner::Source
         }
         Keyspace::PastAlarm | Keyspace::PastAlarmIndex => Owner::Source,

@@ -7,18 +7,18 @@
 
 use bincode::{Decode, Encode};
 use roost_model::alarm::{AlarmRecord, HistoryPosition};
+use roost_model::document::RuleGroup;
 use roost_model::kv::{Entry, Key, Keyspace};
 use roost_model::{DeviceId, PartitionId, SequenceNumber, Timestamp};
 
 use crate::error::PartitionError;
 
-pub(crate) const CURSOR: &[u8] = b"alarm cursor";
 pub(crate) const HISTORY_HEAD: &[u8] = b"alarm history";
 
 /// The first bytes of a past alarm's key.
 pub(crate) type Position = [u8; 16];
 
-/// How far the rules on values have read the stream.
+/// How far a group of rules on values has read the stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct AlarmCursor {
     /// Counts the evaluations that were applied, so that none is applied twice.
@@ -37,8 +37,16 @@ pub(crate) struct HistoryHead {
     pub(crate) first: Position,
 }
 
-pub(crate) fn cursor_key() -> Key {
-    Key::new(Keyspace::Partition, CURSOR)
+pub(crate) fn cursor_key(group: RuleGroup) -> Key {
+    let name = match group {
+        RuleGroup::Plain => "alarm cursor",
+        RuleGroup::Windowed => "window cursor",
+    };
+    Key::new(Keyspace::Partition, name)
+}
+
+pub(crate) fn cursor_keys() -> [Key; 2] {
+    [RuleGroup::Plain, RuleGroup::Windowed].map(cursor_key)
 }
 
 pub(crate) fn history_head_key() -> Key {

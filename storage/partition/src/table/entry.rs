@@ -164,7 +164,7 @@ fn decode_value<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
 pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
     let key = parse_suffix(suffix)?;
     match key.keyspace {
-        Keyspace::Partition if key.bytes == alarm::CURSOR => {
+        Keyspace::Partition if alarm::cursor_keys().contains(&key) => {
             decode_internal::<AlarmCursor>(row).map(drop)
         }
         Keyspace::Partition if key.bytes == alarm::HISTORY_HEAD => {

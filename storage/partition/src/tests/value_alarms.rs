@@ -6,10 +6,11 @@ mod measurements;
 mod model;
 mod sensors;
 mod sources;
+mod windows;
 
 use std::time::Duration;
 
-use roost_model::alarm::{ClearReason, Severity};
+use roost_model::alarm::{AlarmField, AlarmRecord, ClearReason, Severity};
 use roost_model::document::{AlarmRuleSpec, AlarmTrigger};
 use roost_model::{Level, Status, Timestamp};
 use serde_json::json;
@@ -252,9 +253,18 @@ fn a_dry_run_finds_the_alarms_that_the_rule_has_raised() {
     let result = dry_run.finish().0;
     assert_eq!((result.raised, result.messages, result.matched), (2, 7, 4));
     let past = leader.history(None).remove(0);
-    assert_eq!(result.alarms[0].alarm, past.alarm);
+    // A dry run writes no events, and so has no times of them.
+    let unannounced = |mut alarm: AlarmRecord| {
+        alarm
+            .details
+            .extension
+            .0
+            .retain(|it| !matches!(it, AlarmField::AnnouncedAt(_)));
+        alarm
+    };
+    assert_eq!(result.alarms[0].alarm, unannounced(past.alarm));
     assert_eq!(result.alarms[0].cleared_at, Some(past.cleared_at));
-    assert_eq!(result.alarms[1].alarm, leader.open()[0]);
+    assert_eq!(result.alarms[1].alarm, unannounced(leader.open().remove(0)));
 }
 
 #[test]

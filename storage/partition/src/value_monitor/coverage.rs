@@ -81,6 +81,21 @@ impl Coverage {
         }
     }
 
+    /// Returns the coverage of the rules at these positions.
+    pub(super) fn select(mut self, rules: &[RuleIndex]) -> Self {
+        for standings in self.devices.values_mut() {
+            *standings = rules
+                .iter()
+                .map(|it| std::mem::take(&mut standings[*it]))
+                .collect();
+        }
+        Self {
+            counts: rules.iter().map(|it| self.counts[*it]).collect(),
+            to_raise: BTreeSet::new(),
+            ..self
+        }
+    }
+
     pub(super) fn update(&mut self, device: &[u8], update: impl FnOnce(&mut DeviceCoverage<'_>)) {
         let counts = &mut *self.counts;
         let standings = match self.devices.get_mut(device) {

@@ -8,20 +8,22 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use roost_model::alarm::{ClearReason, MessageReader};
+use parking_lot::Mutex;
+use roost_model::alarm::{ClearReason, MessageReader, Reading};
 use roost_model::body::decoded_size;
 use roost_model::event::EventKind;
 use roost_model::{Record, SequenceNumber, Timestamp};
 use serde_json::Value as Json;
 
 use super::alarms::{Alarms, Effect};
-use super::coverage::Coverage;
+use super::coverage::{Coverage, DeviceCoverage};
 use super::inspection::Inspection;
 use super::phases::Phases;
-use super::repeats::RepeatSearch;
+use super::repeats::StoredMessage;
 use super::rules::Rules;
 use super::senders::Senders;
 use super::transition::Arrival;
+use super::windows::Windows;
 use crate::error::PartitionError;
 use crate::reader::Reader;
 use crate::table::identity;
@@ -36,6 +38,8 @@ pub(super) struct Evaluator {
     pub(super) rules: Arc<Rules>,
     pub(super) messages: MessageReader,
     pub(super) senders: Senders,
+    /// Shared with the evaluators of the survey, which only read them.
+    pub(super) windows: Arc<Mutex<Windows>>,
     pub(super) alarms: Alarms,
     /// Those of the previous version of the rules, until the stored ones are loaded.
     pub(super) previous: Option<Alarms>,
@@ -51,12 +55,13 @@ pub(super) struct Progress {
 }
 
 impl Evaluator {
-    pub(super) fn new(reader: &Reader, rules: &Arc<Rules>) -> Self {
+    pub(super) fn new(reader: &Reader, rules: &Arc<Rules>, windows: &Arc<Mutex<Windows>>) -> Self {
         Self {
             reader: reader.clone(),
             rules: Arc::clone(rules),
             messages: rules.message_reader(),
             senders: Senders::new(reader, rules),
+            windows: Arc::clone(windows),
             previous: None,
             alarms: Alarms {
                 rules: Arc::clone(rules),
@@ -67,7 +72,8 @@ impl Evaluator {
         }
     }
 
-    /// Evaluates the first events of `range`, and counts them in `run` if this is a dry run.
+    /// Evaluates the first events of `range`, and counts them in `run` if this is a dry run. While windows are being
+    /// filled, only adds the events to those.
     pub(super) fn evaluate(
         &mut self,
         range: Range<SequenceNumber>,
@@ -134,67 +140,100 @@ impl Evaluator {
         sequence: SequenceNumber,
         at: Timestamp,
         coverage: &mut Coverage,
-        mut run: Option<&mut Inspection>,
+        run: Option<&mut Inspection>,
     ) -> Result<(), PartitionError> {
         let key = identity::device_part(record.identity_key());
         let device = self.senders.device(key)?;
         if device.rules.is_empty() || !device.has_sent(record, at) {
             return Ok(());
         }
-        let arrival = Arrival {
-            device: key,
-            generation: device.created.generation,
+        let message = StoredMessage {
+            reader: &self.reader,
+            rules: &self.rules,
+            device,
+            record,
+            sequence,
             at,
         };
-        let reading = self.messages.read(record, at);
+        let mut reading = self.messages.read(record, at);
+        if self.rules.has_windows() {
+            let mut windows = self.windows.lock();
+            let states = windows.add(&message, &reading)?;
+            if windows.unfilled_reach().is_some() {
+                return Ok(());
+            }
+            reading.set_windows(states);
+        }
         let twin = match run {
             Some(_) => Some(self.senders.twin(record.identity_key())?),
             None => self.senders.twin_for(record, &reading, device.rules)?,
         };
         let twin = twin.as_deref().unwrap_or(&Json::Null);
         coverage.update(key, |coverage| {
-            for (index, rule) in self
-                .rules
-                .select(device.rules)
-                .filter(|(_, rule)| at >= rule.starts_at)
-            {
-                let mut applies = false;
-                let repeats = LazyCell::new(|| {
-                    let (reader, decoders) = (&self.reader, &self.rules.decoders);
-                    let search = RepeatSearch { reader, rule, decoders, device, twin };
-                    search.run(record, &reading, sequence, at)
-                });
-                rule.conditions
-                    .judge(&reading, twin, &mut |item, mut verdict| {
-                        applies = true;
-                        let effect = self.alarms.effect_of(key, index, &verdict);
-                        if effect != Effect::Nothing {
-                            verdict.source = rule.conditions.source(item, &verdict);
-                            let is_repeat = effect == Effect::StartsOrEnds
-                                && self.rules.skips_repeats
-                                && verdict.time.is_some_and(|time| time != at)
-                                && repeats.as_ref().is_ok_and(|it| it.check(&mut verdict));
-                            if !is_repeat {
-                                let cause = || rule.conditions.cause(item, twin);
-                                self.alarms.receive(arrival, index, &mut verdict, &cause);
-                            }
-                        }
-                        if let (Some(run), Some(fault)) = (&mut run, &verdict.fault) {
-                            run.warn(key, fault);
-                        }
-                        coverage.record_verdict(index, verdict, at);
-                    });
-                if let Some(Err(error)) = LazyCell::get(&repeats) {
-                    tracing::warn!(%error, "cannot search for repeated readings, so they are judged again");
-                }
-                if !applies {
-                    coverage.record_gap(index, &self.rules, reading.is_binary(), at);
-                }
-                if let Some(run) = &mut run {
-                    rule.conditions.count(&reading, twin, &mut run.result);
-                }
-            }
+            self.alarms.judge(&message, &reading, twin, coverage, run);
         });
         Ok(())
+    }
+}
+
+impl Alarms {
+    /// Applies a message to the alarms of each rule that targets its device.
+    fn judge(
+        &mut self,
+        message: &StoredMessage<'_>,
+        reading: &Reading<'_>,
+        twin: &Json,
+        coverage: &mut DeviceCoverage<'_>,
+        mut run: Option<&mut Inspection>,
+    ) {
+        let StoredMessage {
+            rules, device, at, ..
+        } = *message;
+        let key = identity::device_part(message.record.identity_key());
+        let arrival = Arrival {
+            device: key,
+            generation: device.created.generation,
+            at,
+        };
+        for (index, rule) in rules
+            .select(device.rules)
+            .filter(|(_, it)| at >= it.starts_at)
+        {
+            let mut applies = false;
+            let repeats = LazyCell::new(|| {
+                message.find_repeats(reading, rule.starts_at, &|reading, at| {
+                    rule.timed_readings(reading, twin, at)
+                })
+            });
+            rule.conditions
+                .judge(reading, twin, &mut |item, mut verdict| {
+                    applies = true;
+                    let effect = self.effect_of(key, index, &verdict);
+                    if effect != Effect::Nothing {
+                        verdict.source = rule.conditions.source(item, &verdict);
+                        let is_repeat = effect == Effect::StartsOrEnds
+                            && rules.skips_repeats
+                            && verdict.time.is_some_and(|time| time != at)
+                            && repeats.as_ref().is_ok_and(|it| it.check(&mut verdict));
+                        if !is_repeat {
+                            let cause = || rule.conditions.cause(item, twin);
+                            self.receive(arrival, index, &mut verdict, &cause);
+                        }
+                    }
+                    if let (Some(run), Some(fault)) = (&mut run, &verdict.fault) {
+                        run.warn(key, fault);
+                    }
+                    coverage.record_verdict(index, verdict, at);
+                });
+            if let Some(Err(error)) = LazyCell::get(&repeats) {
+                tracing::warn!(%error, "cannot search for repeated readings, so they are judged again");
+            }
+            if !applies {
+                coverage.record_gap(index, rules, reading.is_binary(), at);
+            }
+            if let Some(run) = &mut run {
+                rule.conditions.count(reading, twin, &mut run.result);
+            }
+        }
     }
 }

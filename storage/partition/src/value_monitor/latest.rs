@@ -117,7 +117,12 @@ impl Evaluator {
         found: &mut LastMessages,
         undecided: &mut RuleSet,
     ) -> Result<(), PartitionError> {
-        let reading = self.messages.read(record, at);
+        let mut reading = self.messages.read(record, at);
+        if self.rules.has_windows() {
+            let key = identity::device_part(record.identity_key());
+            let device = self.senders.device(key)?;
+            reading.set_windows(self.windows.lock().current(key, device, &reading));
+        }
         found.count += 1;
         found.has_binary |= reading.is_binary();
         let twin = self.senders.twin_for(record, &reading, *undecided)?;

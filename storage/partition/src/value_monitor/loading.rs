@@ -21,6 +21,7 @@ impl Evaluator {
     ///
     /// | stored alarm | result |
     /// |---|---|
+    /// | of a rule in the other group | left alone |
     /// | its rule is gone, or its device has changed | a pending one is cancelled; the alarm monitor clears a raised one |
     /// | of a rule that is newer than this leader's copy | left alone until the rule arrives |
     /// | of the current revision | continues, with the timeout that it had under the previous rules |
@@ -45,6 +46,9 @@ impl Evaluator {
         is_raised: bool,
         now: Timestamp,
     ) -> Result<(), PartitionError> {
+        if !self.rules.owns(&records[0].rule) {
+            return Ok(());
+        }
         let device = &records[0].device;
         let mut messages = None;
         let mut rule_with_new_sensors = None;
@@ -217,7 +221,7 @@ impl Evaluator {
             ClearReason::RuleChanged
         };
         let mut raising = Vec::new();
-        if !rule.is_on_silence() || has_same_field && rule.conditions.reads_measurement() {
+        if !rule.is_on_silence() || has_same_field && rule.conditions.measurement().is_some() {
             raising.extend(self.raising_message(record, slot, None, latest, is_changed)?);
             // The last message of one source says nothing about the others.
             for source in self.sources_of(record, slot)?.into_iter().map(Some) {

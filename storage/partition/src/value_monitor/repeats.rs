@@ -1,52 +1,62 @@
 //! Finds the readings of a message that the device has sent before, as it does after a lost acknowledgement.
 //!
-//! Nothing is stored for this. The stream is searched, and only for a message that would start or end an alarm.
+//! Nothing is stored for this. The stream is searched, and only for a message that would start or end an alarm, or
+//! that has a reading between two in a window.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use roost_model::alarm::{FaultKind, Reading, ValueConditions, Verdict};
-use roost_model::body::Decoders;
+use roost_model::alarm::{Fault, Reading, Verdict};
 use roost_model::telemetry::MAX_SENSOR_LEAD;
 use roost_model::{Record, SequenceNumber, Timestamp};
 use serde_json::Value as Json;
 
-use super::rules::Rule;
+use super::rules::{Rule, Rules};
 use super::senders::Device;
 use crate::error::PartitionError;
 use crate::reader::Reader;
 use crate::table::identity;
 
 /// The number of a device's earlier messages that are searched.
-const MAX_MESSAGES: usize = 10_000;
+pub(super) const MAX_MESSAGES: usize = 10_000;
 
-/// A sensor, and the source that stands for one in a rule without sensors.
-type Series = (String, Option<u32>);
+/// A sensor, and a number that tells its sources or measurements apart.
+pub(super) type Series = (String, Option<u32>);
 
-/// Searches the messages of one device, as one rule judges them.
-pub(super) struct RepeatSearch<'a> {
+/// Returns a message's readings that have their own time, each with the branches that are true for it.
+type TimedReadings<'a> = dyn Fn(&Reading<'_>, Timestamp) -> Vec<(Series, Timestamp, u64)> + 'a;
+
+/// A message of the stream, with what is needed to read the earlier ones of its device.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct StoredMessage<'a> {
     pub(super) reader: &'a Reader,
-    pub(super) rule: &'a Rule,
-    pub(super) decoders: &'a Decoders,
+    pub(super) rules: &'a Rules,
     pub(super) device: Device,
-    pub(super) twin: &'a Json,
+    pub(super) record: &'a Record,
+    pub(super) sequence: SequenceNumber,
+    pub(super) at: Timestamp,
 }
 
 /// The times of one message's readings. Each that was judged before has the branches that were true then.
 #[derive(Debug, Default)]
 pub(super) struct Repeats(BTreeMap<Series, BTreeMap<Timestamp, Option<u64>>>);
 
-impl RepeatSearch<'_> {
-    /// Searches the events before the message `sequence`, newest first.
-    pub(super) fn run(
+impl StoredMessage<'_> {
+    /// Searches the device's earlier messages that have arrived from `since` on, newest first.
+    pub(super) fn find_repeats(
         &self,
-        record: &Record,
         reading: &Reading<'_>,
-        sequence: SequenceNumber,
-        at: Timestamp,
+        since: Timestamp,
+        timed_readings: &TimedReadings<'_>,
     ) -> Result<Repeats, PartitionError> {
+        let Self {
+            record,
+            sequence,
+            at,
+            ..
+        } = *self;
         let mut repeats = Repeats::default();
-        for (series, time, _) in self.timed_readings(reading, at) {
+        for (series, time, _) in timed_readings(reading, at) {
             repeats.0.entry(series).or_default().insert(time, None);
         }
         // The oldest time of each series that earlier messages may still have.
@@ -54,10 +64,7 @@ impl RepeatSearch<'_> {
         for (series, times) in &repeats.0 {
             oldest.extend(times.keys().next().map(|time| (series.clone(), *time)));
         }
-        let mut messages = ValueConditions::message_reader(
-            [&self.rule.conditions].into_iter(),
-            self.decoders.clone(),
-        );
+        let mut messages = self.rules.message_reader();
         let mut searched = 0;
         let sender = identity::parse_key(record.identity_key())?;
         self.reader
@@ -67,12 +74,11 @@ impl RepeatSearch<'_> {
                 }
                 searched += 1;
                 oldest.retain(|_, time| time.since(at) <= MAX_SENSOR_LEAD);
-                let was_judged = at >= self.rule.starts_at && self.device.has_sent(record, at);
+                let was_judged = at >= since && self.device.has_sent(record, at);
                 if oldest.is_empty() || !was_judged || searched > MAX_MESSAGES {
                     return ControlFlow::Break(());
                 }
-                for (series, time, branches) in self.timed_readings(&messages.read(record, at), at)
-                {
+                for (series, time, branches) in timed_readings(&messages.read(record, at), at) {
                     if let Some(found) = repeats.0.get_mut(&series).and_then(|it| it.get_mut(&time))
                     {
                         *found = Some(branches);
@@ -89,16 +95,19 @@ impl RepeatSearch<'_> {
             })?;
         Ok(repeats)
     }
+}
 
+impl Rule {
     /// Returns the readings that the rule can judge and that have their own time, each with its true branches.
-    fn timed_readings(
+    pub(super) fn timed_readings(
         &self,
         reading: &Reading<'_>,
+        twin: &Json,
         at: Timestamp,
     ) -> Vec<(Series, Timestamp, u64)> {
-        let conditions = &self.rule.conditions;
+        let conditions = &self.conditions;
         let mut found = Vec::new();
-        conditions.judge(reading, self.twin, &mut |item, verdict| {
+        conditions.judge(reading, twin, &mut |item, verdict| {
             if let Some(time) = verdict
                 .time
                 .filter(|time| *time != at && verdict.is_decisive())
@@ -112,15 +121,17 @@ impl RepeatSearch<'_> {
 }
 
 impl Repeats {
+    /// Returns the branches that were true for a reading, if an earlier message had it.
+    pub(super) fn earlier(&self, series: &Series, time: Timestamp) -> Option<u64> {
+        *self.0.get(series)?.get(&time)?
+    }
+
     /// Returns whether a reading was judged before. If the result was another, sets the verdict's fault.
     pub(super) fn check(&self, verdict: &mut Verdict) -> bool {
-        let times = self.0.get(&(verdict.sensor.clone(), verdict.source));
-        let earlier = times
-            .zip(verdict.time)
-            .and_then(|(times, time)| *times.get(&time)?);
+        let series = (verdict.sensor.clone(), verdict.source);
+        let earlier = verdict.time.and_then(|time| self.earlier(&series, time));
         if earlier.is_some_and(|branches| branches != verdict.true_branches) {
-            let text = "a reading has the time of an earlier one with another value, and is skipped: is the clock stuck?";
-            verdict.fault = Some(FaultKind::BadTime.with_text(text));
+            verdict.fault = Some(Fault::stuck_clock());
         }
         earlier.is_some()
     }

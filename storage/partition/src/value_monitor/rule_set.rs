@@ -41,6 +41,10 @@ impl RuleSet {
         self.0 & (1 << rule.0) != 0
     }
 
+    pub(super) fn insert(&mut self, rule: RuleIndex) {
+        self.0 |= 1 << rule.0;
+    }
+
     pub(super) fn remove(&mut self, rule: RuleIndex) {
         self.0 &= !(1 << rule.0);
     }

@@ -1,26 +1,31 @@
 //! The compiled rules on values.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use roost_model::alarm::{MessageReader, Severity, ValueConditions};
 use roost_model::body::Decoders;
-use roost_model::document::{AlarmRules, RuleOptions};
+use roost_model::document::{AlarmRules, RuleGroup, RuleOptions};
 use roost_model::query::Program;
 use roost_model::{ETag, Level, Timestamp};
 
 use super::rule_set::{RuleIndex, RuleSet};
 use crate::error::PartitionError;
 
-/// One version of a hub's rules on values.
+/// One version of a group of a hub's rules on values.
 #[derive(Debug)]
 pub(super) struct Rules {
+    pub(super) group: RuleGroup,
     pub(super) all: Box<[Rule]>,
+    /// The names of the hub's rules with windows.
+    windowed: BTreeSet<String>,
     /// The newest revision that the hub had when the rules were read.
     pub(super) last_revision: Timestamp,
-    /// Whether a reading is skipped if an earlier message had its sensor and time.
+    /// Whether a reading is skipped if an earlier message had its sensor and time. Windows do that themselves.
     pub(super) skips_repeats: bool,
     pub(super) decoders: Decoders,
+    pub(super) decoders_etag: ETag,
 }
 
 /// A rule on values, or on a silent field.
@@ -28,6 +33,8 @@ pub(super) struct Rules {
 pub(super) struct Rule {
     pub(super) name: String,
     pub(super) etag: ETag,
+    /// Changes with everything that decides which devices the rule can judge.
+    pub(super) coverage_etag: ETag,
     pub(super) created_at: Timestamp,
     pub(super) revision: Timestamp,
     pub(super) severity: Severity,
@@ -38,22 +45,33 @@ pub(super) struct Rule {
     pub(super) starts_at: Timestamp,
     pub(super) conditions: ValueConditions,
     pub(super) target: Option<Program>,
+    pub(super) target_condition: String,
 }
 
 impl Rules {
-    /// Compiles a hub's rules on values. None starts later than `now`, even if the clock that saved it was ahead.
+    /// Compiles a group of rules. None starts later than `now`, even if the clock that saved it was ahead.
     pub(super) fn compile(
         rules: &AlarmRules,
+        group: RuleGroup,
         now: Timestamp,
         level: Level,
     ) -> Result<Arc<Self>, PartitionError> {
         let invalid = |error| PartitionError::row("alarm rule", error);
+        let decoders_etag = ETag::of_content(&rules.decoders);
         let mut all = Vec::new();
+        let mut windowed = BTreeSet::new();
         for (name, rule) in &rules.by_name {
-            let Some(value) = &rule.value else {
+            let own = rule.group();
+            windowed.extend((own == RuleGroup::Windowed).then(|| name.clone()));
+            let Some(value) = rule.value.as_ref().filter(|_| own == group) else {
                 continue;
             };
+            let conditions = ValueConditions::new(value, &rule.options, &rules.measurements, level)
+                .map_err(invalid)?;
+            let definitions = Vec::from_iter(conditions.definitions());
+            let judging = (value, &rule.options, &rule.target_condition, definitions);
             all.push(Rule {
+                coverage_etag: ETag::of_content(&(judging, decoders_etag)),
                 name: name.clone(),
                 etag: rule.etag(),
                 created_at: rule.created_at,
@@ -62,17 +80,29 @@ impl Rules {
                 hold_for: value.trigger.hold_for.max(rule.silent_for),
                 options: rule.options.clone(),
                 starts_at: value.starts_at.min(now),
-                conditions: ValueConditions::new(value, &rule.options, &rules.measurements, level)
-                    .map_err(invalid)?,
+                conditions,
                 target: rule.condition().map_err(invalid)?,
+                target_condition: rule.target_condition.clone(),
             });
         }
         Ok(Arc::new(Self {
+            group,
             all: all.into(),
+            windowed,
             last_revision: rules.last_created_at,
-            skips_repeats: level >= Level::V0_8,
+            skips_repeats: level >= Level::V0_8 && group == RuleGroup::Plain,
             decoders: rules.compile_decoders().map_err(invalid)?,
+            decoders_etag,
         }))
+    }
+
+    pub(super) fn has_windows(&self) -> bool {
+        self.group == RuleGroup::Windowed
+    }
+
+    /// Returns whether this group handles the stored alarms of a rule. Those of a deleted rule belong to the plain rules.
+    pub(super) fn owns(&self, name: &str) -> bool {
+        self.windowed.contains(name) == self.has_windows()
     }
 
     /// Returns when the oldest rule starts, or `None` without rules.

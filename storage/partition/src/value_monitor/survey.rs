@@ -14,6 +14,7 @@ use super::evaluator::Evaluator;
 use super::phases::Slot;
 use super::rule_set::RuleIndex;
 use super::rules::Rules;
+use super::windows::Windows;
 use crate::error::PartitionError;
 use crate::reader::Reader;
 use crate::table::identity::{device_key, parse_key};
@@ -28,11 +29,19 @@ pub struct RuleSurvey {
     pub(super) reader: Reader,
     pub(super) rules: Arc<Rules>,
     pub(super) coverage: Arc<Mutex<Coverage>>,
+    pub(super) windows: Arc<Mutex<Windows>>,
 }
 
 impl RuleSurvey {
-    /// Examines some devices. Returns whether there may be more.
+    pub(super) fn evaluator(&self) -> Evaluator {
+        Evaluator::new(&self.reader, &self.rules, &self.windows)
+    }
+
+    /// Examines some devices, unless windows are being filled. Returns whether more can be examined now.
     pub fn step(&self) -> Result<bool, PartitionError> {
+        if self.is_filling() {
+            return Ok(false);
+        }
         let mut coverage = self.coverage.lock();
         let mut devices =
             Vec::from_iter(std::iter::from_fn(|| coverage.changed.pop_first()).take(STEP_DEVICES));
@@ -49,7 +58,7 @@ impl RuleSurvey {
             })?;
             devices.extend(page);
         }
-        let mut evaluator = Evaluator::new(&self.reader, &self.rules);
+        let mut evaluator = self.evaluator();
         for device in &devices {
             self.examine(&mut evaluator, device)?;
         }
@@ -204,7 +213,10 @@ impl RuleSurvey {
         &self,
         page: &mut SortedPage<(AlarmRecord, Option<ValueCause>)>,
     ) -> Result<(), PartitionError> {
-        let mut evaluator = Evaluator::new(&self.reader, &self.rules);
+        if self.is_filling() {
+            return Ok(());
+        }
+        let mut evaluator = self.evaluator();
         let mut alarms = Vec::from_iter(page.items.iter_mut().map(|(_, item)| item));
         alarms.sort_by_cached_key(|(alarm, _)| alarm.key());
         for group in alarms.chunk_by_mut(|left, right| {
@@ -227,6 +239,10 @@ impl RuleSurvey {
             }
         }
         Ok(())
+    }
+
+    fn is_filling(&self) -> bool {
+        self.windows.lock().unfilled_reach().is_some()
     }
 
     fn position(&self, rule: ETag) -> Option<RuleIndex> {

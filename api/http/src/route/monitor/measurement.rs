@@ -101,11 +101,12 @@ async fn describe_change(
     let (hub, mut text) = (call.hub(), String::new());
     let counts = hub.alarm_counts().await?;
     for (rule_name, rule) in hub.alarm_rules()? {
-        if rule.measurement().as_deref() == Some(name) {
+        if rule.reads(name) {
             let open = counts.get(&rule.created_at).map_or(0, |it| it.open);
             let warnings = rule
                 .range_warnings(changed)
                 .into_iter()
+                .filter(|_| rule.measurement().as_deref() == Some(name))
                 .map(|it| format!(". Its {it}"));
             text += &format!(
                 ". The rule {rule_name} has {open} open {}{}",

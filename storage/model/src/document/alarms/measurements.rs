@@ -3,13 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    AlarmRule, AlarmRuleSpec, AlarmRules, AlarmTrigger, RuleOptions, ValueTrigger, check_name,
-    invalid,
-};
+use super::{AlarmRule, AlarmRules, ValueTrigger, check_name, invalid};
 use crate::body::{Decoder, Decoders};
 use crate::codec;
-use crate::condition::{AlarmCondition, Input};
+use crate::condition::{AlarmCondition, Input, WindowSpan};
 use crate::document::InvalidDocument;
 use crate::nearest::{Reach, nearest};
 use crate::telemetry::Measurement;
@@ -17,6 +14,15 @@ use crate::time::Timestamp;
 
 const MAX_MEASUREMENTS: usize = 64;
 const MAX_BYTES: usize = 64 << 10;
+const MAX_WINDOWS: usize = 4;
+
+/// The rules on values that a partition evaluates together. Those with windows are separate, so that filling their
+/// windows delays no other rule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RuleGroup {
+    Plain,
+    Windowed,
+}
 
 /// Returns the measurement with this name.
 ///
@@ -112,7 +118,7 @@ impl AlarmRules {
         let rules = self
             .by_name
             .iter()
-            .filter(|(_, rule)| rule.measurement().as_deref() == Some(measurement));
+            .filter(|(_, rule)| rule.reads(measurement));
         rules.map(|(name, _)| name.clone()).collect()
     }
 
@@ -137,14 +143,32 @@ impl AlarmRules {
 }
 
 impl AlarmRule {
-    /// Returns the name of the measurement that the rule reads.
+    /// Returns the name of the measurement at whose readings the rule is judged.
     pub fn measurement(&self) -> Option<String> {
         let (_, first) = self.conditions().into_iter().next()?;
-        first
-            .inputs
-            .iter()
-            .find_map(Input::measurement)
-            .map(str::to_owned)
+        first.measurement().map(str::to_owned)
+    }
+
+    /// Returns whether the rule reads a measurement, or a window of it.
+    pub fn reads(&self, measurement: &str) -> bool {
+        let conditions = self.conditions();
+        let mut inputs = conditions.iter().flat_map(|(_, it)| &it.inputs);
+        inputs.any(|it| it.any_measurement() == Some(measurement))
+    }
+
+    /// Returns the windows that the rule's conditions name.
+    pub fn windows(&self) -> BTreeSet<WindowSpan> {
+        self.trigger()
+            .map(ValueTrigger::windows)
+            .unwrap_or_default()
+    }
+
+    pub fn group(&self) -> RuleGroup {
+        if self.windows().is_empty() {
+            RuleGroup::Plain
+        } else {
+            RuleGroup::Windowed
+        }
     }
 
     /// Returns whether a device can have several alarms of the rule.
@@ -181,23 +205,24 @@ impl AlarmRule {
         warnings
     }
 
-    /// Checks that all conditions read the same known measurement, or none does.
+    /// Checks that all conditions can be judged at the readings of one known measurement, or that none reads any.
     pub(super) fn check_measurement(
         &self,
         known: &BTreeMap<String, Measurement>,
     ) -> Result<(), InvalidDocument> {
         let conditions = self.conditions();
-        let names =
-            Vec::from_iter(conditions.iter().map(|(_, it)| {
-                BTreeSet::from_iter(it.inputs.iter().filter_map(Input::measurement))
-            }));
-        let Some(name) = names.iter().flatten().next() else {
+        let Some(name) = conditions.iter().find_map(|(_, it)| it.measurement()) else {
             return Ok(());
         };
+        let inputs = || conditions.iter().flat_map(|(_, it)| &it.inputs);
         let options = &self.options;
-        if names.iter().flatten().any(|other| other != name) {
-            invalid("a rule reads only one measurement: create one rule for each")
-        } else if names.iter().any(BTreeSet::is_empty) {
+        if inputs().filter_map(Input::measurement).any(|it| it != name) {
+            invalid(
+                "a rule is judged at the readings of only one measurement: read the others with last('NAME', '1h')",
+            )
+        } else if self.windows().len() > MAX_WINDOWS {
+            invalid(format!("a rule has at most {MAX_WINDOWS} windows"))
+        } else if conditions.iter().any(|(_, it)| it.measurement().is_none()) {
             invalid(
                 "raiseWhen and clearWhen must both read the measurement, because the rule judges only its readings",
             )
@@ -209,36 +234,15 @@ impl AlarmRule {
                 "a rule on a measurement cannot have per, timeFrom or everyItem: the measurement defines sensors and times",
             )
         } else {
-            find_measurement(known, name).map(drop)
+            let mut names = inputs().filter_map(Input::any_measurement);
+            names.try_for_each(|name| find_measurement(known, name).map(drop))
         }
     }
 
     /// Returns the conditions by their fields' names, or nothing if one is invalid.
     fn conditions(&self) -> Vec<(&'static str, AlarmCondition)> {
-        conditions(self.trigger(), &self.options)
+        let presence = self.options.presence_trigger().ok().flatten();
+        let trigger = presence.as_ref().or(self.trigger());
+        trigger.map_or_else(Vec::new, ValueTrigger::named_conditions)
     }
-}
-
-impl AlarmRuleSpec {
-    pub fn reads_measurement(&self) -> bool {
-        let trigger = match &self.trigger {
-            AlarmTrigger::Value(trigger) => Some(trigger),
-            AlarmTrigger::Silence(_) => None,
-        };
-        let all = conditions(trigger, &self.options);
-        all.iter()
-            .flat_map(|(_, it)| &it.inputs)
-            .any(|it| it.measurement().is_some())
-    }
-}
-
-fn conditions(
-    trigger: Option<&ValueTrigger>,
-    options: &RuleOptions,
-) -> Vec<(&'static str, AlarmCondition)> {
-    let presence = options.presence_trigger().ok().flatten();
-    presence
-        .as_ref()
-        .or(trigger)
-        .map_or_else(Vec::new, ValueTrigger::named_conditions)
 }

@@ -108,7 +108,7 @@ impl RuleOptions {
                 .iter()
                 .flatten()
                 .flat_map(|it| &it.inputs)
-                .any(|it| it.measurement().is_some()) =>
+                .any(|it| it.any_measurement().is_some()) =>
             {
                 invalid("per and timeFrom cannot read a measurement")
             }

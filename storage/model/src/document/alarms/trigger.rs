@@ -1,12 +1,13 @@
 //! What raises an alarm, and how serious it is.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use serde::Serialize;
 
 use super::invalid;
-use crate::condition::AlarmCondition;
+use crate::condition::{AlarmCondition, WindowSpan};
 use crate::document::InvalidDocument;
 use crate::duration;
 use crate::routing::describe_mistake;
@@ -122,6 +123,12 @@ impl ValueTrigger {
             );
         }
         warnings
+    }
+
+    pub(super) fn windows(&self) -> BTreeSet<WindowSpan> {
+        let conditions = self.named_conditions();
+        let inputs = conditions.iter().flat_map(|(_, it)| &it.inputs);
+        BTreeSet::from_iter(inputs.filter_map(|it| Some(it.window()?.span.clone())))
     }
 
     /// Returns nothing if a condition is invalid.

@@ -120,12 +120,16 @@ fn find_jump(rises: &[Rise]) -> Option<usize> {
     (jump.amount.abs() > factor * other.amount.abs()).then_some(index)
 }
 
+/// Returns the power of ten by which differences of values up to `largest` are rounded: 37000.1 - 37000 is not 0.1 in binary.
+pub(super) fn decimal_scale(largest: f64) -> f64 {
+    10_f64.powf((EXACT_DIGITS - largest.log10().ceil()).clamp(0.0, 22.0))
+}
+
 fn rises(readings: &[Reading]) -> Vec<Rise> {
     let largest = readings
         .iter()
         .fold(f64::MIN_POSITIVE, |largest, it| largest.max(it.1.abs()));
-    // 37000.1 - 37000 is not 0.1 in binary.
-    let scale = 10_f64.powf((EXACT_DIGITS - largest.log10().ceil()).clamp(0.0, 22.0));
+    let scale = decimal_scale(largest);
     let rise = |&[(start, before), (end, after)]: &[Reading; 2]| {
         let is_reset = is_reset(before, after);
         let difference = ((after - before) * scale).round() / scale;

@@ -33,7 +33,7 @@ pub(super) struct Summary {
 
 #[derive(Debug, Clone, Copy, Encode, Decode)]
 pub(super) struct Readings {
-    stats: ReadingStats,
+    pub(super) stats: ReadingStats,
     sum: f64,
     pub(super) first: (Timestamp, f64),
     pub(super) last: (Timestamp, f64),
@@ -59,60 +59,78 @@ impl Aggregate {
 }
 
 impl Summary {
-    /// Adds a reading that is no older than those before it.
     pub(super) fn push(&mut self, time: Timestamp, value: f64) {
-        let (stats, last) = (ReadingStats::of(value), (time, value));
         match &mut self.readings {
-            Some(all) => {
-                all.stats.merge(stats);
-                (all.sum, all.last) = (all.sum + value, last);
-            }
-            None => {
-                self.readings = Some(Readings {
-                    stats,
-                    sum: value,
-                    first: last,
-                    last,
-                })
-            }
+            Some(all) => all.push(time, value),
+            None => self.readings = Some(Readings::of(time, value)),
         }
     }
 
-    /// Adds the same step of other sensors. Of simultaneous readings, the lowest is first and the highest last.
+    /// Adds the same step of other sensors.
     pub(super) fn merge(&mut self, other: &Self) {
         self.increase += other.increase;
         self.sensors += other.sensors;
         self.resets += other.resets;
         self.is_doubtful |= other.is_doubtful;
         match (&mut self.readings, other.readings) {
-            (Some(all), Some(other)) => {
-                all.stats.merge(other.stats);
-                all.sum += other.sum;
-                all.first = if other.first < all.first {
-                    other.first
-                } else {
-                    all.first
-                };
-                all.last = if other.last > all.last {
-                    other.last
-                } else {
-                    all.last
-                };
-            }
+            (Some(all), Some(other)) => all.merge(&other),
             (all, other) => *all = all.or(other),
         }
     }
 
     pub(super) fn value(&self, aggregate: Aggregate) -> Option<f64> {
+        match aggregate {
+            Aggregate::Increase => Some(round_sum(self.increase)),
+            _ => Readings::value(self.readings.as_ref(), aggregate),
+        }
+    }
+}
+
+impl Readings {
+    pub(super) fn of(time: Timestamp, value: f64) -> Self {
+        Self {
+            stats: ReadingStats::of(value),
+            sum: value,
+            first: (time, value),
+            last: (time, value),
+        }
+    }
+
+    /// Adds a reading, which follows those with the same time.
+    pub(super) fn push(&mut self, time: Timestamp, value: f64) {
+        self.stats.merge(ReadingStats::of(value));
+        self.sum += value;
+        if time < self.first.0 {
+            self.first = (time, value);
+        }
+        if time >= self.last.0 {
+            self.last = (time, value);
+        }
+    }
+
+    /// Adds other readings. Of simultaneous ones, the lowest is first and the highest last.
+    pub(super) fn merge(&mut self, other: &Self) {
+        self.stats.merge(other.stats);
+        self.sum += other.sum;
+        if other.first < self.first {
+            self.first = other.first;
+        }
+        if other.last > self.last {
+            self.last = other.last;
+        }
+    }
+
+    /// Computes an aggregate that depends only on these readings.
+    pub(super) fn value(readings: Option<&Self>, aggregate: Aggregate) -> Option<f64> {
         Some(match aggregate {
-            Aggregate::Avg => self.readings?.stats.mean(),
-            Aggregate::Min => self.readings?.stats.min,
-            Aggregate::Max => self.readings?.stats.max,
-            Aggregate::Sum => round_sum(self.readings?.sum),
-            Aggregate::Count => self.readings.map_or(0, |it| it.stats.count) as f64,
-            Aggregate::First => self.readings?.first.1,
-            Aggregate::Last => self.readings?.last.1,
-            Aggregate::Increase => round_sum(self.increase),
+            Aggregate::Avg => readings?.stats.mean(),
+            Aggregate::Min => readings?.stats.min,
+            Aggregate::Max => readings?.stats.max,
+            Aggregate::Sum => round_sum(readings?.sum),
+            Aggregate::Count => readings.map_or(0, |it| it.stats.count) as f64,
+            Aggregate::First => readings?.first.1,
+            Aggregate::Last => readings?.last.1,
+            Aggregate::Increase => return None,
         })
     }
 }

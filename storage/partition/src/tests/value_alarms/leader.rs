@@ -1,26 +1,27 @@
-//! A replica with both alarm monitors, driven as its leader would.
+//! A replica with all alarm monitors, driven as its leader would.
 
 use std::time::Duration;
 
 use roost_model::alarm::{AlarmMutes, AlarmRecord, PastAlarm, Severity};
-use roost_model::document::{AlarmRuleSpec, AlarmRules, AlarmTrigger, ValueTrigger};
+use roost_model::document::{AlarmRuleSpec, AlarmRules, AlarmTrigger, RuleGroup, ValueTrigger};
 use roost_model::event::EventKind;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::{Level, Precondition};
 use serde_json::Value;
 
 use crate::op::{AlarmEvaluation, ValueChange};
-use crate::operation::{ChangeAlarms, EvaluateAlarms};
+use crate::operation::{ChangeAlarms, EvaluateAlarms, EvaluateWindows};
 use crate::tests::backups::restored;
 use crate::tests::support::{Replica, id, one_shot};
 use crate::{AlarmMonitor, DeleteIdentity, ValueMonitor};
 
-/// Has at most one rule, which is named `r`.
+/// Its methods change and read the rule `r`.
 pub(super) struct Leader {
     pub(super) rules: AlarmRules,
     pub(super) mutes: AlarmMutes,
     pub(super) silence: AlarmMonitor,
     pub(super) values: ValueMonitor,
+    pub(super) windows: ValueMonitor,
     /// The evaluations that were applied.
     pub(super) applied: Vec<EvaluateAlarms>,
     pub(super) gaps: usize,
@@ -41,6 +42,10 @@ pub(super) fn spec(raise_when: &str, hold_for_seconds: u64, clear_when: &str) ->
     }
 }
 
+fn monitor(replica: &Replica, rules: &AlarmRules, group: RuleGroup) -> ValueMonitor {
+    ValueMonitor::new(&replica.reader(), rules, group, replica.now, replica.level).unwrap()
+}
+
 impl Leader {
     pub(super) fn new(identities: &[&str]) -> Self {
         let mut replica = Replica::new();
@@ -51,7 +56,8 @@ impl Leader {
         let (reader, rules) = (replica.reader(), AlarmRules::default());
         Self {
             silence: AlarmMonitor::new(&reader, &rules, replica.now).unwrap(),
-            values: ValueMonitor::new(&reader, &rules, replica.now, replica.level).unwrap(),
+            values: monitor(&replica, &rules, RuleGroup::Plain),
+            windows: monitor(&replica, &rules, RuleGroup::Windowed),
             rules,
             mutes: AlarmMutes::default(),
             applied: Vec::new(),
@@ -60,18 +66,27 @@ impl Leader {
         }
     }
 
-    /// Returns the previous monitor of values.
-    pub(super) fn begin_term(&mut self) -> ValueMonitor {
+    /// Returns the previous monitors of values and of windows.
+    pub(super) fn begin_term(&mut self) -> [ValueMonitor; 2] {
         let (reader, now) = (self.replica.reader(), self.replica.now);
         self.silence = AlarmMonitor::new(&reader, &self.rules, now).unwrap();
-        let values = ValueMonitor::new(&reader, &self.rules, now, self.replica.level).unwrap();
-        std::mem::replace(&mut self.values, values)
+        [
+            (&mut self.values, RuleGroup::Plain),
+            (&mut self.windows, RuleGroup::Windowed),
+        ]
+        .map(|(own, group)| std::mem::replace(own, monitor(&self.replica, &self.rules, group)))
+    }
+
+    /// Continues with the changed rules.
+    pub(super) fn apply_rules(&mut self) {
+        let [values, windows] = self.begin_term();
+        self.values.continue_from(values);
+        self.windows.continue_from(windows);
     }
 
     pub(super) fn save(&mut self, spec: &AlarmRuleSpec) {
         self.rules.save("r", spec, self.replica.now).unwrap();
-        let previous = self.begin_term();
-        self.values.continue_from(previous);
+        self.apply_rules();
     }
 
     /// Continues with a restored backup.
@@ -113,9 +128,25 @@ impl Leader {
         true
     }
 
+    /// Like [`Leader::step_values`], for the rules with windows.
+    pub(super) fn step_windows(&mut self) -> bool {
+        let step = self.windows.step(self.replica.now).unwrap();
+        let Some(evaluation) = step.evaluation.map(Box::new) else {
+            return step.has_backlog;
+        };
+        let hub = "hub".to_owned();
+        self.replica
+            .run(EvaluateWindows(EvaluateAlarms { hub, evaluation }));
+        true
+    }
+
     /// Applies a change that no monitor has proposed.
     pub(super) fn apply_change(&mut self, change: ValueChange) {
-        let from = self.replica.reader().alarm_cursor().unwrap();
+        let from = self
+            .replica
+            .reader()
+            .alarm_cursor(RuleGroup::Plain)
+            .unwrap();
         let evaluation = Box::new(AlarmEvaluation {
             from,
             to: from.unwrap(),
@@ -139,9 +170,14 @@ impl Leader {
         true
     }
 
-    /// Runs both monitors until neither has anything to do.
+    /// Runs the monitors until none has anything to do.
     pub(super) fn run(&mut self) {
-        while self.step_values() || self.values.survey().step().unwrap() || self.step_silence() {}
+        while self.step_values()
+            || self.values.survey().step().unwrap()
+            || self.step_windows()
+            || self.windows.survey().step().unwrap()
+            || self.step_silence()
+        {}
     }
 
     pub(super) fn wait(&mut self, seconds: u64) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use roost_model::ConnectionEpoch;
-use roost_model::alarm::FaultKind;
+use roost_model::alarm::{FaultKind, Severity};
 use roost_model::document::{AlarmRuleSpec, AlarmTrigger};
 use roost_model::event::{Event, MessageSource, Origin, SystemProperty, encode_record};
 use roost_model::page::{PageRange, SortedPage};
@@ -39,8 +39,7 @@ fn define(leader: &mut Leader, paths: &[&str]) {
         .rules
         .save_measurement("t", &definition, leader.replica.now)
         .unwrap();
-    let previous = leader.begin_term();
-    leader.values.continue_from(previous);
+    leader.apply_rules();
 }
 
 fn silence() -> AlarmRuleSpec {
@@ -404,4 +403,24 @@ fn regular_readings_with_their_own_times_are_no_silence() {
     assert!(leader.summary().is_empty());
     leader.wait(120);
     assert_eq!(leader.summary(), ["x raised"]);
+}
+
+#[test]
+fn a_new_severity_keeps_the_coverage_and_a_new_source_renews_it() {
+    let mut leader = leader_with(&["a", "b"]);
+    leader.save(&spec(TOO_WARM, 0, ""));
+    send(&mut leader, "x", 1, 0);
+    let counts = |leader: &Leader| leader.values.survey().counts()[0].1;
+    let before = counts(&leader);
+    assert_eq!(
+        (before.judged, before.unjudged, before.is_partial),
+        (1, 1, false)
+    );
+    leader.save(&AlarmRuleSpec {
+        severity: Severity::Critical,
+        ..spec(TOO_WARM, 0, "")
+    });
+    assert_eq!(counts(&leader), before);
+    define(&mut leader, &["t", "temperature"]);
+    assert!(counts(&leader).is_partial);
 }

@@ -64,8 +64,21 @@ impl Model {
     }
 }
 
+/// A linear congruential generator, with its seed.
+pub(super) struct Random(pub(super) u64);
+
+impl Random {
+    pub(super) fn below(&mut self, limit: u64) -> u64 {
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1);
+        (self.0 >> 33) % limit
+    }
+}
+
 struct History {
-    random: u64,
+    random: Random,
     /// Whether the monitors catch up around each change of the rule or a device. Only then is the model exact.
     is_orderly: bool,
     rule: Rule,
@@ -74,14 +87,6 @@ struct History {
 }
 
 impl History {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.random = self
-            .random
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (self.random >> 33) % limit
-    }
-
     fn save_rule(&mut self) {
         let rule = self.rule;
         let clear_when = rule.clear_below.map(|below| format!("$body.t < {below}"));
@@ -111,7 +116,7 @@ impl History {
             self.catch_up();
         }
         let mut reason = None;
-        match self.below(5) {
+        match self.random.below(5) {
             0 => {
                 self.leader.recreate(DEVICES[device]);
                 self.models[device].reset("deviceDeleted");
@@ -124,8 +129,8 @@ impl History {
                 self.rule.above = if self.rule.above == 8 { 9 } else { 8 };
                 reason = Some("ruleChanged");
             }
-            3 => self.rule.hold_for_seconds = 10 * self.below(3),
-            _ => self.rule.clear_below = [None, Some(7), Some(10)][self.below(3) as usize],
+            3 => self.rule.hold_for_seconds = 10 * self.random.below(3),
+            _ => self.rule.clear_below = [None, Some(7), Some(10)][self.random.below(3) as usize],
         }
         if let Some(reason) = reason {
             let keeps = reason == "ruleChanged";
@@ -142,15 +147,15 @@ impl History {
     }
 
     fn step(&mut self) {
-        let device = self.below(3) as usize;
-        match self.below(100) {
+        let device = self.random.below(3) as usize;
+        match self.random.below(100) {
             0..45 => {
-                let value = 5 + self.below(8);
+                let value = 5 + self.random.below(8);
                 self.send(device, value);
             }
             45..52 => self.leader.send_body(DEVICES[device], r#"{"humidity":1}"#),
             52..64 => {
-                let milliseconds = self.below(15_000);
+                let milliseconds = self.random.below(15_000);
                 self.leader.replica.now.0 += milliseconds;
             }
             64..78 => _ = self.leader.step_values(),
@@ -185,7 +190,7 @@ fn describe(event: &Value) -> String {
 fn alarms_follow_the_model_through_flapping_gaps_rule_changes_failovers_and_restores() {
     for seed in 1..=12 {
         let mut history = History {
-            random: seed,
+            random: Random(seed),
             is_orderly: seed <= 8,
             rule: Rule {
                 above: 8,
