@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 pub use self::handling::{
     AlarmActionRequest, AlarmActionResult, AlarmCoverage, AlarmMute, AlarmMuteRequest, AlarmNote,
-    AlarmReference, RaisedAlarms, SkippedAlarm, UnjudgedDevice, UnjudgedPage,
+    AlarmReference, MuteWindow, RaisedAlarms, SkippedAlarm, UnjudgedDevice, UnjudgedPage,
 };
 
 /// A new or replaced alarm rule. It needs either `silentFor` or `raiseWhen`. An empty string counts as absent.

@@ -265,6 +265,16 @@ def sensors_and_mutes(site, server, others):
     until("the end of the silence", lambda: not silenced(), ROUND_TIMEOUT)
     assert [silence["status"]["state"] for silence in server.alerts("silences")] in (["expired"], ["expired"] * 2)
 
+    print("a recurring mute has a silence until the end of its occurrence")
+    hour = time.gmtime().tm_hour
+    window = {"from": f"{hour}:00", "to": f"{(hour + 2) % 24}:00"}
+    mute = site.hub.call("POST", "/alarms/mutes", {"deviceIds": ["brief"], "window": window})
+    until("the silence", lambda: silenced() == {"brief"}, ROUND_TIMEOUT)
+    ends = {it["endsAt"][:19] for it in server.alerts("silences") if it["status"]["state"] == "active"}
+    assert ends == {mute["until"][:19]}, ends
+    site.run("alarm", "unmute", str(mute["id"]))
+    until("the end of the silence", lambda: not silenced(), ROUND_TIMEOUT)
+
 
 def outage(site):
     server = site.start(Alertmanager)

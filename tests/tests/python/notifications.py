@@ -20,7 +20,7 @@ from provisioning_client import Hub
 sys.path.insert(0, str(Path(__file__).parents[3] / "chaos/targets"))
 from server import PASSWORD, USER, WRONG, Target  # noqa: E402
 
-SECRET = "Xk29fWq81LmZp04RtYb7"
+SECRET = "Xk29fWq"
 LABEL = "Meat <!channel> @all ``` [a](https://evil.example)\r\nBcc: thief@example.com"
 
 
@@ -61,7 +61,7 @@ class Chat(ThreadingHTTPServer):
                 self.server.requests[self.path.split("/")[1]] = (self.path, self.headers, body)
             self.send_response_only(status)
             self.end_headers()
-            self.wfile.write(f"no hook {self.path}".encode())
+            self.wfile.write(f"no hook {self.path} named {self.path[-len(SECRET):]}".encode())
 
     def __init__(self, address):
         super().__init__((address, 0), self.Handler)
@@ -87,6 +87,11 @@ class Notifications(unittest.TestCase):
         cls.roost("measurement", "set", "temperature", "--path", "t", "--unit", "°C")
         cls.roost("alarm", "rule", "create", "too-warm", "--when", "measurement('temperature') > 8")
 
+    def tearDown(self):
+        """Keeps the test's alarms from escalating in a later one."""
+        for device in {alarm["deviceId"] for alarm in self.hub.call("GET", "/alarms")["alarms"]}:
+            self.roost("alarm", "ack", device)
+
     def smtp(self, mode="none"):
         folder = self.enterContext(tempfile.TemporaryDirectory(prefix="roost-mail-"))
         server = Smtp(Path(folder), self.address, self.cluster.folder)
@@ -104,10 +109,19 @@ class Notifications(unittest.TestCase):
         if not self.hub.find(f"/devices/{device}"):
             self.hub.call("PUT", f"/devices/{device}", {})
             self.hub.call("PATCH", f"/twins/{device}", {"tags": tags})
+        self.post(device, {"t": temperature})
+        until("the alarm", lambda: bool(self.hub.call("GET", f"/alarms?device={device}")["alarms"]) == (temperature > 8))
+
+    def post(self, device, body):
         headers = {"Authorization": token(self.hub.name, self.hub.parts["SharedAccessKey"], "iothubowner")}
         url = f"https://{self.hub.via}/devices/{device}/messages/events"
-        self.hub.session.post(url, json={"t": temperature}, headers=headers, timeout=TIMEOUT).raise_for_status()
-        until("the alarm", lambda: bool(self.hub.call("GET", f"/alarms?device={device}")["alarms"]) == (temperature > 8))
+        self.hub.session.post(url, json=body, headers=headers, timeout=TIMEOUT).raise_for_status()
+
+    def restart_each_node(self):
+        for node in range(3):
+            self.cluster.kill(node)
+            self.cluster.start(node)
+            self.cluster.await_ready(node)
 
     def await_status(self, endpoint, text):
         return until(text, lambda: text in (shown := self.roost("endpoint", "show", endpoint, "--json")) and shown)
@@ -178,6 +192,7 @@ class Notifications(unittest.TestCase):
 
     def test_each_chat_gets_its_format_and_no_url_is_shown(self):
         chat = Chat(self.address)
+        self.addCleanup(chat.server_close)
         self.addCleanup(chat.shutdown)
         chat.status = 400
         formats = {"slack": [], "teams": [], "telegram": ["--chat-id", "-1001"], "text": ["--token", PASSWORD]}
@@ -187,7 +202,7 @@ class Notifications(unittest.TestCase):
         shown = [self.await_status("slack", "no hook"), json.dumps(self.hub.call("GET", "/admin/routing"))]
         chat.status = 200
         self.await_delivery()
-        shown += [self.roost("audit", "--json"), *(it.read_text() for it in self.cluster.folder.glob("*.log"))]
+        shown += [self.roost("events", "--since", "10m", "--json"), *(it.read_text() for it in self.cluster.folder.glob("*.log"))]
         self.assertEqual([it for it in shown if SECRET in it], [])
 
         paths, headers, bodies = zip(*(chat.requests[name] for name in formats), strict=True)
@@ -200,6 +215,41 @@ class Notifications(unittest.TestCase):
         self.assertEqual([block["inlines"][0]["text"] for block in blocks], text.splitlines())
         entity = {"type": "pre", "offset": 0, "length": len(text.encode("utf-16-le")) // 2}
         self.assertEqual((telegram["chat_id"], telegram["text"], telegram["entities"]), ("-1001", text, [entity]))
+
+    def test_an_average_includes_the_readings_before_a_failover(self):
+        server = self.smtp()
+        self.route("mail", "pumps", *server.options(), "--to", "ops@example.com")
+        self.roost("measurement", "set", "flow", "--path", "flow", "--unit", "°C")
+        self.hub.call("PUT", "/devices/pump", {})
+        self.post("pump", {"flow": 40})
+        self.roost("alarm", "rule", "create", "hot", "--when", "avg('flow', '15m') > 55")
+        self.post("pump", {"flow": 60})
+        self.restart_each_node()
+        self.post("pump", {"flow": 66})
+        (mail,) = until("the mail", lambda: server.mails("ops@example.com"))
+        self.assertRegex(mail.get_content(), r"^RAISED .* hot  pump  avg flow over 15m 55.33 °C")
+        self.assertIn("hot", self.roost("measurement", "delete", "flow", fails=True))
+        self.roost("hub", "set", "retention.age=2h")
+        error = self.roost("alarm", "rule", "create", "daily", "--when", "avg('flow', '3h') > 55", fails=True)
+        self.assertIn("retention.age is 2h", error)
+
+    def test_a_recurring_mute_withholds_alarms_only_in_its_hours(self):
+        server = self.smtp()
+        self.route("mail", "doors", *server.options(), "--to", "ops@example.com")
+        hour = (time.gmtime().tm_hour + 9) % 24
+        for device, start in {"open-now": hour - 1, "open-later": hour + 3}.items():
+            self.hub.call("PUT", f"/devices/{device}", {})
+            hours = f"{start % 24}:00-{(start + 4) % 24}:00"
+            self.roost("alarm", "mute", device, "--hours", hours, "--time-zone", "Asia/Tokyo")
+            self.send(device, 9)
+        self.await_delivery()
+        self.assertEqual(server.alarms("ops@example.com"), [("RAISED", "open-later")])
+        now, later = self.hub.call("GET", "/alarms/mutes")[-2:]
+        self.assertEqual((int(now["until"][11:13]), later.get("until")), ((hour + 3 - 9) % 24, None))
+        self.assertIn("never closes", self.roost("alarm", "mute", "open-now", "--hours", "00:00-24:00", fails=True))
+        self.roost("device", "delete", "open-now", "open-later", "--yes")
+        self.assertNotIn("open-", self.roost("alarm", "mutes"))
+        until("the end of their alarms", lambda: not self.hub.call("GET", "/alarms?devicePrefix=open-")["alarms"])
 
     def test_an_invalid_endpoint_changes_nothing(self):
         before = self.hub.call("GET", "/admin/routing")
@@ -232,10 +282,7 @@ class Notifications(unittest.TestCase):
         self.roost("alarm", "ack", "seen")
         self.send("ended", 4)
         self.await_status("first", "cannot connect")
-        for node in range(3):
-            self.cluster.kill(node)
-            self.cluster.start(node)
-            self.cluster.await_ready(node)
+        self.restart_each_node()
         server.start()
         until("the escalation", lambda: server.alarms("second@example.com"))
         self.await_delivery()

@@ -2,10 +2,10 @@
 //!
 //! All methods that ask a leader or change something fail with 503001 when a partition has no leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use easy_ext::ext;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use roost_actors::wire::alarms::{ListUrgentAlarms, ListUrgentAlarmsByPrefix};
 use roost_actors::{HubClient, HubError};
 use roost_model::alarm::{
@@ -13,7 +13,7 @@ use roost_model::alarm::{
     ValueCause,
 };
 use roost_model::page::{PageRange, SortedPage};
-use roost_model::{ErrorCode, Identity, PartitionId, Precondition, Timestamp};
+use roost_model::{DeviceId, ErrorCode, Identity, Level, PartitionId, Precondition, Timestamp};
 use roost_partition::operation::HandleAlarms;
 
 use super::AlarmsExt as _;
@@ -122,12 +122,34 @@ pub impl HubClient {
         mutes
     }
 
+    /// Like [`Self::alarm_mutes`], without the devices that have been deleted, and the mutes that name only those.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    async fn effective_mutes(&self) -> Result<AlarmMutes, HubError> {
+        let mut mutes = self.alarm_mutes();
+        let deleted = deleted_devices(self, &mutes).await?;
+        mutes.remove_devices(&deleted);
+        Ok(mutes)
+    }
+
     /// Stores a mute, whose `author` has the present time, and returns its id.
     ///
     /// # Errors
     /// 400004 for an invalid mute and past a limit, 404000 for an unknown rule, 404001 for an unknown device.
     async fn mute_alarms(&self, mute: &AlarmMute) -> Result<u64, HubError> {
-        self.alarm_mutes().add(mute.clone()).map_err(invalid)?;
+        if mute.window().is_some() {
+            self.require_level(Level::V0_8, "recurring mutes")?;
+        }
+        // A partition without a leader must not prevent a mute.
+        let deleted = deleted_devices(self, &self.alarm_mutes())
+            .await
+            .unwrap_or_default();
+        let add = |mutes: &mut AlarmMutes| {
+            mutes.remove_devices(&deleted);
+            mutes.add(mute.clone()).map_err(invalid)
+        };
+        add(&mut self.alarm_mutes())?;
         if let Some(rule) = &mute.rule
             && !self.alarm_rule(rule)?.has_sensors()
             && mute.sensor.is_some()
@@ -140,7 +162,7 @@ pub impl HubClient {
         for some in identities.chunks(CONCURRENT_READS) {
             try_join_all(some.iter().map(|identity| self.identity(identity))).await?;
         }
-        change_mutes(self, &|mutes| mutes.add(mute.clone()).map_err(invalid)).await
+        change_mutes(self, &add).await
     }
 
     /// Ends a mute.
@@ -166,6 +188,27 @@ pub(super) async fn unmute_rule(hub: &HubClient, rule: &str) -> Result<(), HubEr
         }
     }
     Ok(())
+}
+
+async fn deleted_devices(
+    hub: &HubClient,
+    mutes: &AlarmMutes,
+) -> Result<BTreeSet<DeviceId>, HubError> {
+    let named = BTreeSet::from_iter(mutes.by_id.values().flat_map(|mute| &mute.devices));
+    let identities = Vec::from_iter(named.into_iter().cloned().map(Identity::device));
+    let mut deleted = BTreeSet::new();
+    for some in identities.chunks(CONCURRENT_READS) {
+        let found = join_all(some.iter().map(|identity| hub.identity(identity))).await;
+        for (identity, result) in some.iter().zip(found) {
+            match result {
+                Err(error) if error.code() == ErrorCode::DeviceNotFound => {
+                    deleted.insert(identity.device.clone());
+                }
+                other => drop(other?),
+            }
+        }
+    }
+    Ok(deleted)
 }
 
 /// Returns the id of the newest mute.

@@ -209,8 +209,14 @@ impl Silences {
 }
 
 fn active_by_comment(mutes: &AlarmMutes, now: Timestamp) -> Mutes {
-    let active = mutes.by_id.iter().filter(|(_, mute)| mute.until > now);
-    Mutes::from_iter(active.map(|(id, mute)| (comment(*id, mute), mute.clone())))
+    let active = mutes.by_id.iter().filter_map(|(id, mute)| {
+        let occurrence = AlarmMute {
+            until: mute.active_until(now)?,
+            ..mute.clone()
+        };
+        Some((comment(*id, &occurrence), occurrence))
+    });
+    active.collect()
 }
 
 /// Returns the mutes that have no silence.
@@ -220,9 +226,13 @@ fn missing<'m>(existing: &[Silence], wanted: &'m Mutes) -> Vec<(&'m String, &'m 
     wanted.iter().filter(is_missing).collect()
 }
 
-/// Identifies a mute, also after a restore has reused its id.
+/// Identifies a mute, or an occurrence of a recurring one, also after a restore has reused its id.
 fn comment(id: u64, mute: &AlarmMute) -> String {
-    format!("Mute {id} of {}. {}", mute.author.at.to_iso(), mute.note)
+    let end = mute
+        .window()
+        .map(|_| format!(", until {}", mute.until.to_iso()));
+    let (created, end) = (mute.author.at.to_iso(), end.unwrap_or_default());
+    format!("Mute {id} of {created}{end}. {}", mute.note)
         .trim_end()
         .to_owned()
 }

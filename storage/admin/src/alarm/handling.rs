@@ -110,7 +110,8 @@ pub struct AlarmNote {
     pub time: String,
 }
 
-/// A new mute. It needs devices or a rule, and either `until` or `duration`, which is at most 30 days.
+/// A new mute. It needs devices or a rule, and one of `until`, `duration` and `window`. Without the last, it ends
+/// within 30 days.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AlarmMuteRequest {
@@ -135,7 +136,26 @@ pub struct AlarmMuteRequest {
     pub duration: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
+    pub window: Option<MuteWindow>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     pub note: Option<String>,
+}
+
+/// The weekly hours of a recurring mute. They extend past midnight if `to` is not after `from`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct MuteWindow {
+    /// The days on which they begin, such as `mon`. Empty for every day.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub days: Vec<String>,
+    /// For example `08:00`.
+    pub from: String,
+    pub to: String,
+    /// An IANA name or an offset; UTC if absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub time_zone: Option<String>,
 }
 
 /// A time during which alarms are raised without their events.
@@ -151,7 +171,13 @@ pub struct AlarmMute {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub sensor: Option<String>,
-    pub until: String,
+    /// For a recurring mute, the end of the present occurrence. Absent between its occurrences.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub until: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub window: Option<MuteWindow>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub note: Option<String>,

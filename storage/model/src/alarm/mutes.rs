@@ -6,9 +6,11 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 
 use super::details::{Acknowledgement, AlarmId, AlarmNote};
+use crate::codec::Extension;
 use crate::document::{Document, DocumentKind, InvalidDocument};
 use crate::duration;
 use crate::id::DeviceId;
+use crate::job::Window;
 use crate::time::Timestamp;
 
 const MAX_MUTES: usize = 200;
@@ -29,8 +31,11 @@ pub struct AlarmMute {
     pub devices: BTreeSet<DeviceId>,
     pub rule: Option<String>,
     pub sensor: Option<String>,
+    /// [`Timestamp::MAX`] for a recurring mute.
     pub until: Timestamp,
     pub author: Acknowledgement,
+    /// The hours of a recurring mute. Since level 11.
+    pub window: Extension<Window>,
     pub note: String,
 }
 
@@ -49,27 +54,55 @@ impl AlarmMutes {
         self.validate()
     }
 
-    /// Returns when the last mute of an alarm ends, unless it has ended at `now`.
+    /// Removes devices from all mutes, and the mutes that name no others.
+    pub fn remove_devices(&mut self, removed: &BTreeSet<DeviceId>) {
+        self.by_id.retain(|_, mute| {
+            let is_for_all = mute.devices.is_empty();
+            mute.devices.retain(|id| !removed.contains(id));
+            is_for_all || !mute.devices.is_empty()
+        });
+    }
+
+    /// Returns when the last of the mutes ends that apply to an alarm at `now`.
     pub fn until(&self, alarm: &AlarmId, now: Timestamp) -> Option<Timestamp> {
         let matching = self.by_id.values().filter(|mute| {
-            mute.until > now
-                && (mute.devices.is_empty() || mute.devices.contains(&alarm.device))
+            (mute.devices.is_empty() || mute.devices.contains(&alarm.device))
                 && mute.rule.as_ref().is_none_or(|rule| *rule == alarm.rule)
                 && mute
                     .sensor
                     .as_ref()
                     .is_none_or(|sensor| *sensor == alarm.sensor)
         });
-        matching.map(|mute| mute.until).max()
+        matching.filter_map(|mute| mute.active_until(now)).max()
     }
 }
 
 impl AlarmMute {
+    pub fn window(&self) -> Option<&Window> {
+        self.window.0.first()
+    }
+
+    /// Returns when the mute, or its present occurrence, ends. `None` if it does not apply at `now`.
+    pub fn active_until(&self, now: Timestamp) -> Option<Timestamp> {
+        let until = self
+            .window()
+            .map_or(Some(self.until), |it| it.next_closing(now));
+        until.filter(|until| *until > now)
+    }
+
     fn check(&self) -> Result<(), InvalidDocument> {
         let length = self.until.since(self.author.at);
+        if let Some(window) = self.window() {
+            window.validate("window").or_else(invalid)?;
+            if window.next_closing(self.author.at).is_none() {
+                return invalid(
+                    "the window never closes: delete the rule, or exclude the devices from it",
+                );
+            }
+        }
         if self.devices.is_empty() && self.rule.is_none() {
             invalid("a mute needs a device or a rule")
-        } else if length.is_zero() || length > MAX_DURATION {
+        } else if self.window.is_empty() && (length.is_zero() || length > MAX_DURATION) {
             invalid(format!(
                 "a mute must end in the future, and within {}",
                 duration::to_text(MAX_DURATION)
@@ -106,4 +139,77 @@ impl Document for AlarmMutes {
 
 fn invalid(reason: impl Into<String>) -> Result<(), InvalidDocument> {
     Err(InvalidDocument::Content(reason.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn time(text: &str) -> Timestamp {
+        Timestamp::parse_iso(text).unwrap()
+    }
+
+    fn recurring(days: &[&str], from: &str, to: &str) -> AlarmMute {
+        let window = Window {
+            days: Vec::from_iter(days.iter().map(|day| (*day).to_owned())),
+            from: from.to_owned(),
+            to: to.to_owned(),
+            time_zone: Some("Europe/Berlin".to_owned()),
+            time_zone_tag: None,
+        };
+        AlarmMute {
+            devices: BTreeSet::new(),
+            rule: Some("door".to_owned()),
+            sensor: None,
+            until: Timestamp::MAX,
+            author: Acknowledgement::new("operator", time("2027-01-01T00:00:00Z")),
+            window: Extension(vec![window]),
+            note: String::new(),
+        }
+    }
+
+    #[test]
+    fn a_recurring_mute_lasts_to_the_end_of_each_occurrence_in_local_time() {
+        let office = recurring(&["mon", "fri"], "08:00", "18:05");
+        let night = recurring(&["sat"], "22:00", "06:00");
+        let weekend = recurring(&["sat", "sun"], "00:00", "24:00");
+        for (mute, now, until) in [
+            (&office, "2027-01-08T06:59:59Z", None),
+            (
+                &office,
+                "2027-01-08T07:00:00Z",
+                Some("2027-01-08T17:05:00Z"),
+            ),
+            (&office, "2027-01-08T17:05:00Z", None),
+            (&office, "2027-01-09T12:00:00Z", None),
+            (
+                &office,
+                "2027-07-05T06:00:00Z",
+                Some("2027-07-05T16:05:00Z"),
+            ),
+            // Summer time begins in this night.
+            (&night, "2027-03-27T21:00:00Z", Some("2027-03-28T04:00:00Z")),
+            (
+                &weekend,
+                "2027-01-09T12:00:00Z",
+                Some("2027-01-10T23:00:00Z"),
+            ),
+        ] {
+            assert_eq!(mute.check(), Ok(()));
+            assert_eq!(mute.active_until(time(now)), until.map(time), "{now}");
+        }
+    }
+
+    #[test]
+    fn a_window_that_is_invalid_or_never_closes_is_refused() {
+        for (mute, cause) in [
+            (recurring(&[], "00:00", "24:00"), "never closes"),
+            (recurring(&[], "08:00", "08:00"), "never closes"),
+            (recurring(&["mo"], "08:00", "18:00"), "window.days"),
+            (recurring(&[], "8", "18:00"), "window.from"),
+        ] {
+            let error = mute.check().unwrap_err().to_string();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
 }

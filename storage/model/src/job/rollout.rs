@@ -158,7 +158,8 @@ impl Rollout {
     /// Returns an error for the first field that is out of range, or that contradicts another.
     pub fn validate(&self, source: Source) -> Result<(), InvalidJob> {
         self.conditions(source)?;
-        self.window.iter().try_for_each(Window::validate)?;
+        let mut windows = self.window.iter();
+        windows.try_for_each(|it| it.validate("rollout.window").map_err(InvalidJob))?;
         let is_percentage = |abort: Abort| (0.0..100.0).contains(&abort.failed_percent);
         let checks = [
             (

@@ -1,10 +1,9 @@
-//! The hours in which a rollout may start a device, in the device's own time zone.
+//! Weekly hours in a time zone: those in which a rollout may start a device, or those of a recurring mute.
 
 use bincode::{Decode, Encode};
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
-use super::error::InvalidJob;
 use crate::time::{Timestamp, Zone};
 
 const DAYS: [&str; 7] = [
@@ -60,17 +59,26 @@ impl Window {
 
     /// Returns the first time from `start` on at which the window is open in `time_zone`.
     pub(super) fn next_opening(&self, start: Timestamp) -> Option<Timestamp> {
+        self.first_time(start, true)
+    }
+
+    /// Like [`Window::next_opening`], for a time at which it is closed.
+    pub(crate) fn next_closing(&self, start: Timestamp) -> Option<Timestamp> {
+        self.first_time(start, false)
+    }
+
+    fn first_time(&self, start: Timestamp, is_open: bool) -> Option<Timestamp> {
         let zone = self.zone(None)?;
-        let from = minutes(&self.from)?;
+        let change = minutes(if is_open { &self.from } else { &self.to })?;
         let mut at = start;
         while at.since(start).as_secs() < SEARCH_DAYS * 24 * 3600 {
             let (today, now) = local_time(&zone, at)?;
-            if self.contains(today, now)? {
+            if self.contains(today, now)? == is_open {
                 return Some(at);
             }
             let mut step = CLOCK_CHANGE_MINUTES - now % CLOCK_CHANGE_MINUTES;
-            if now < from {
-                step = step.min(from - now);
+            if now < change {
+                step = step.min(change - now);
             }
             at = Timestamp::from_secs((at.as_secs() / 60 + u64::from(step)) * 60);
         }
@@ -98,11 +106,12 @@ impl Window {
         })
     }
 
-    pub(super) fn validate(&self) -> Result<(), InvalidJob> {
+    /// `name` is that of the window in a request.
+    pub(crate) fn validate(&self, name: &str) -> Result<(), String> {
         let invalid = |field: &str, value: &str, expected: &str| {
-            Err(InvalidJob(format!(
-                "invalid rollout.window.{field} {value:.64?}: expected {expected}"
-            )))
+            Err(format!(
+                "invalid {name}.{field} {value:.64?}: expected {expected}"
+            ))
         };
         if let Some(day) = self.days.iter().find(|day| weekday(day).is_none()) {
             return invalid("days", day, "mon, tue, wed, thu, fri, sat or sun");

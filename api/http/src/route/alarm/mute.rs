@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use roost_actors::{HubClient, HubError};
-use roost_admin::alarm::{AlarmMute, AlarmMuteRequest};
+use roost_admin::alarm::{AlarmMute, AlarmMuteRequest, MuteWindow};
 use roost_admin::non_empty;
-use roost_model::Action;
 use roost_model::alarm::{Acknowledgement, AlarmMute as StoredMute};
+use roost_model::codec::Extension;
+use roost_model::job::Window;
 use roost_model::nearest::{Reach, nearest};
 use roost_model::telemetry::FleetQuery;
+use roost_model::{Action, Timestamp};
 use roost_service::prelude::*;
 use tokio::time::timeout;
 
@@ -26,15 +28,18 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Lists the mutes that have not ended. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms/mutes",
     operation_id = "listAlarmMutes",
-    responses((status = 200, body = Vec<AlarmMute>))))]
+    responses((status = 200, body = Vec<AlarmMute>), (status = 503))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
-    let mutes = call.hub().alarm_mutes().by_id.into_iter();
+    let mutes = Box::pin(call.hub().effective_mutes())
+        .await?
+        .by_id
+        .into_iter();
     respond::document(&Vec::from_iter(
-        mutes.map(|(id, mute)| to_document(id, mute)),
+        mutes.map(|(id, mute)| to_document(id, mute, call.edge().now())),
     ))
 }
 
-/// Mutes alarms. A mute of all devices also needs `write-configurations`. Roost extension.
+/// Mutes alarms. A recurring mute, or one of all devices, also needs `write-configurations`. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/alarms/mutes",
     operation_id = "muteAlarms",
     request_body = AlarmMuteRequest,
@@ -57,11 +62,11 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
     }
     respond::document(&AlarmMute {
         warnings,
-        ..to_document(id, mute)
+        ..to_document(id, mute, call.edge().now())
     })
 }
 
-/// Ends a mute. A mute of all devices also needs `write-configurations`. Roost extension.
+/// Ends a mute. A recurring mute, or one of all devices, also needs `write-configurations`. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/alarms/mutes/{id}",
     operation_id = "unmuteAlarms",
     responses((status = 204), (status = 404), (status = 503))))]
@@ -80,9 +85,9 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
     respond::no_content()
 }
 
-/// A mute of all devices turns a rule off, so it needs the right to change rules.
+/// A mute of all devices or without an end turns a rule off, so it needs the right to change rules.
 fn authorize(call: &Call, mute: &StoredMute) -> Result<(), ApiError> {
-    if mute.devices.is_empty() {
+    if mute.devices.is_empty() || mute.window().is_some() {
         call.require(Action::WriteConfigurations)?;
     }
     Ok(())
@@ -144,11 +149,23 @@ fn parse(request: AlarmMuteRequest, author: Acknowledgement) -> Result<StoredMut
             )));
         }
     }
-    let until = match (request.until, request.duration) {
-        (Some(text), None) => parse_time("until", &text)?,
-        (None, Some(text)) => author.at.saturating_add(parse_duration("duration", &text)?),
-        _ => return Err(ApiError::invalid("a mute needs either until or duration")),
+    let until = match (request.until, request.duration, &request.window) {
+        (Some(text), None, None) => parse_time("until", &text)?,
+        (None, Some(text), None) => author.at.saturating_add(parse_duration("duration", &text)?),
+        (None, None, Some(_)) => Timestamp::MAX,
+        _ => {
+            return Err(ApiError::invalid(
+                "a mute needs either until or duration, or else a window",
+            ));
+        }
     };
+    let window = request.window.map(|it| Window {
+        days: it.days,
+        from: it.from,
+        to: it.to,
+        time_zone: it.time_zone,
+        time_zone_tag: None,
+    });
     let ids = request.device_ids.iter().flatten();
     Ok(StoredMute {
         devices: ids
@@ -158,14 +175,18 @@ fn parse(request: AlarmMuteRequest, author: Acknowledgement) -> Result<StoredMut
         sensor: request.sensor,
         until,
         author,
+        window: Extension(window.into_iter().collect()),
         note: request.note.unwrap_or_default().trim().to_owned(),
     })
 }
 
 fn audit(call: &Call, mute: &StoredMute) {
+    let time = match mute.window() {
+        Some(window) => format!("window={}", serde_json::json!(window)),
+        None => format!("until={}", mute.until.to_iso()),
+    };
     let details = format!(
-        "until={}; rule={:?}; sensor={:?}; note={:?}",
-        mute.until.to_iso(),
+        "{time}; rule={:?}; sensor={:?}; note={:?}",
         mute.rule.as_deref().unwrap_or("*"),
         mute.sensor.as_deref().unwrap_or("*"),
         mute.note
@@ -178,13 +199,19 @@ fn audit(call: &Call, mute: &StoredMute) {
     Record::set_items(&call.request, items.collect());
 }
 
-fn to_document(id: u64, mute: StoredMute) -> AlarmMute {
+fn to_document(id: u64, mute: StoredMute, now: Timestamp) -> AlarmMute {
     AlarmMute {
         id,
+        until: mute.active_until(now).map(Timestamp::to_iso),
+        window: mute.window().cloned().map(|it| MuteWindow {
+            days: it.days,
+            from: it.from,
+            to: it.to,
+            time_zone: it.time_zone,
+        }),
         device_ids: mute.devices.iter().map(ToString::to_string).collect(),
         rule: mute.rule,
         sensor: mute.sensor,
-        until: mute.until.to_iso(),
         note: non_empty(&mute.note),
         created_by: mute.author.by,
         created_time: mute.author.at.to_iso(),

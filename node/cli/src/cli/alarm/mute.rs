@@ -3,21 +3,20 @@
 use clap::{ArgGroup, Args, Subcommand};
 use reqwest::Method;
 use roost::output::{Paint, out, outln, pretty_json};
-use roost_admin::alarm::{AlarmMute, AlarmMuteRequest};
+use roost_admin::alarm::{AlarmMute, AlarmMuteRequest, MuteWindow};
 use roost_model::{DeviceId, Timestamp};
 
 use super::tables;
 use crate::cli::input;
 use crate::service::{Received, ServiceClient, TargetArgs};
-use crate::style;
 use crate::time::future_time;
 
 const PATH: &[&str] = &["alarms", "mutes"];
 
 #[derive(Debug, Subcommand)]
 pub(super) enum MuteCommand {
-    /// Suppress the notifications of devices or a rule for some time; alarms that are still open then are notified
-    Mute(MuteArgs),
+    /// Suppress the notifications of devices or a rule for some time or each week; alarms that are still open then are notified
+    Mute(Box<MuteArgs>),
     /// List the mutes that have not ended
     Mutes {
         /// Print them as JSON
@@ -36,7 +35,8 @@ pub(super) enum MuteCommand {
 }
 
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("end").args(["duration", "until"]).required(true)))]
+#[command(group(ArgGroup::new("time").args(["duration", "until", "hours", "days"]).required(true).multiple(true)))]
+#[command(group(ArgGroup::new("end").args(["duration", "until"]).conflicts_with_all(["hours", "days", "time_zone"])))]
 #[command(after_help = "\
 An alarm that is already open has written its event. In Alertmanager, a silence stops its reminders; if the hub cannot create \
 one, they go on, and `roost endpoint test` says why. Reminders that another system sends always go on.")]
@@ -56,6 +56,15 @@ pub(super) struct MuteArgs {
     /// When the mute ends; a time without a zone is UTC
     #[arg(long, value_name = "TIME", value_parser = future_time)]
     until: Option<Timestamp>,
+    /// Repeat the mute in these hours, such as 08:00-18:00 or 22:00-06:00, until it is ended; all day by default
+    #[arg(long, value_name = "FROM-TO", value_parser = parse_hours)]
+    hours: Option<(String, String)>,
+    /// Repeat the mute on these days, such as sat,sun; every day by default
+    #[arg(long, value_name = "DAYS", value_delimiter = ',')]
+    days: Vec<String>,
+    /// The zone of --hours and --days, such as Europe/Berlin; UTC by default
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<String>,
     /// The reason; at most 500 bytes
     #[arg(long, value_name = "TEXT")]
     note: Option<String>,
@@ -93,7 +102,17 @@ impl MuteArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let devices = Vec::from_iter(self.devices.iter().map(ToString::to_string));
+        let is_recurring = self.hours.is_some() || !self.days.is_empty();
+        let (from, to) = self
+            .hours
+            .unwrap_or_else(|| ("00:00".into(), "24:00".into()));
         let request = AlarmMuteRequest {
+            window: is_recurring.then_some(MuteWindow {
+                days: self.days,
+                from,
+                to,
+                time_zone: self.time_zone,
+            }),
             device_ids: (!devices.is_empty()).then_some(devices),
             rule: self.rule,
             sensor: self.sensor,
@@ -109,13 +128,25 @@ impl MuteArgs {
         if self.json {
             outln!("{}", pretty_json(&mute)?);
         } else {
+            let (until, earlier) = if is_recurring {
+                ("", "")
+            } else {
+                ("until ", " earlier")
+            };
             outln!(
-                "{} until {}; `roost alarm unmute {}` ends it earlier",
+                "{} {until}{}; `roost alarm unmute {}` ends it{earlier}",
                 Paint::stdout().good("muted"),
-                style::time(&mute.until),
+                tables::mute_time(&mute),
                 mute.id
             );
         }
         Ok(())
     }
+}
+
+fn parse_hours(text: &str) -> Result<(String, String), &'static str> {
+    let (from, to) = text
+        .split_once('-')
+        .ok_or("write two times, such as 08:00-18:00")?;
+    Ok((from.trim().to_owned(), to.trim().to_owned()))
 }

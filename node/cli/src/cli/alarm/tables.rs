@@ -184,6 +184,20 @@ pub(super) fn unjudged(devices: &[UnjudgedDevice]) -> Table {
     table
 }
 
+/// Returns the end of a mute, or the hours of a recurring one.
+pub(super) fn mute_time(mute: &AlarmMute) -> String {
+    let Some(window) = &mute.window else {
+        return style::time(mute.until.as_deref().unwrap_or_default());
+    };
+    let days = if window.days.is_empty() {
+        "day".to_owned()
+    } else {
+        window.days.join(",")
+    };
+    let zone = window.time_zone.as_deref().unwrap_or("UTC");
+    format!("every {days} {}-{} {zone}", window.from, window.to)
+}
+
 pub(super) fn mutes(mutes: &[AlarmMute]) -> Table {
     let or_all = |text: Option<String>| text.unwrap_or_else(|| "(all)".to_owned());
     let mut table = Table::new(["id", "until", "devices", "rule", "sensor", "by", "note"]);
@@ -191,7 +205,7 @@ pub(super) fn mutes(mutes: &[AlarmMute]) -> Table {
         let devices = &mute.device_ids;
         table.row([
             mute.id.to_string(),
-            style::time(&mute.until),
+            mute_time(mute),
             or_all((!devices.is_empty()).then(|| devices.join(", "))),
             or_all(mute.rule.clone()),
             or_all(mute.sensor.clone()),

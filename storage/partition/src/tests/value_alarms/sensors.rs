@@ -267,6 +267,7 @@ fn only_what_is_open_at_the_end_of_a_mute_gets_an_event() {
             sensor: None,
             until: now.saturating_add(2 * MINUTE),
             author: Acknowledgement::new("operator", now),
+            window: Default::default(),
             note: String::new(),
         };
         leader.mutes.add(mute).unwrap();
