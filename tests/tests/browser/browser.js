@@ -60,6 +60,15 @@ async function audit(tab, name) {
   assert.ok(await tab.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is too wide`);
 }
 
+async function auditBothWidths(tab, name) {
+  const size = tab.viewportSize();
+  for (const width of [390, 1280]) {
+    await tab.setViewportSize({ width, height: 844 });
+    await audit(tab, `${name} at ${width} px`);
+  }
+  if (size) await tab.setViewportSize(size);
+}
+
 /** Waits until the texts of a locator's elements are `expected`, and otherwise fails with the last ones. */
 async function shows(locator, expected) {
   const texts = () => locator.allTextContents();
@@ -67,4 +76,4 @@ async function shows(locator, expected) {
   assert.deepEqual(await texts(), expected);
 }
 
-module.exports = { audit, launch, openTab, shows };
+module.exports = { audit, auditBothWidths, launch, openTab, shows };

@@ -8,6 +8,7 @@ const { audit, launch, openTab, shows } = require("./browser");
 const { command, fill, submit } = require("./dialog");
 const { startFleet } = require("./firmwares");
 const { Hub, until } = require("./hub");
+const notifications = require("./notifications");
 const readings = require("./readings");
 
 const [binary, folder] = process.argv.slice(2);
@@ -357,11 +358,11 @@ story("a plain field's threshold offers a measurement, and a deleted one gives w
   await valueColumns().getByText("AM2301.Temperature").waitFor();
 });
 
-for (const [name, steps] of Object.entries(readings)) {
+for (const [name, steps] of Object.entries({ ...readings, ...notifications })) {
   story(name, async () => {
     for (const measurement of await hub.call("GET", "/measurements")) {
       await hub.call("DELETE", `/measurements/${measurement.name}`);
     }
-    await steps({ hub, tab, open, sender });
+    await steps({ hub, tab, open, sender, host: HOST });
   });
 }

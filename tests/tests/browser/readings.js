@@ -3,7 +3,7 @@
 
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { audit, shows } = require("./browser");
+const { auditBothWidths, shows } = require("./browser");
 const { command, fill, submit, submitRefused } = require("./dialog");
 const { until } = require("./hub");
 
@@ -26,16 +26,6 @@ const ENERGY = { unit: "kWh", decimals: 1, sources: [{ path: "log[*].kwh", time:
 const iso = (time) => new Date(time).toISOString();
 /** @type {(tab: Tab, name: string) => Locator} */
 const region = (tab, name) => tab.getByRole("region", { name, exact: true });
-
-/** @type {(tab: Tab, name: string) => Promise<void>} */
-async function auditBothWidths(tab, name) {
-  const size = tab.viewportSize();
-  for (const width of [390, 1280]) {
-    await tab.setViewportSize({ width, height: 844 });
-    await audit(tab, `${name} at ${width} px`);
-  }
-  if (size) await tab.setViewportSize(size);
-}
 
 /** @type {(tab: Tab, button: string) => Promise<{ name: string, lines: string[] }>} */
 async function download(tab, button) {

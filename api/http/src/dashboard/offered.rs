@@ -139,6 +139,7 @@ const UNCHANGED: &[(&str, &str)] = &[
     ("POST", "/admin/routing/routes/$testnew"),
     ("POST", "/admin/routing/routes/$testall"),
     ("POST", "/admin/routing/endpoints/{name}/skip"),
+    ("POST", "/admin/routing/endpoints/{name}/test"),
     ("GET", "/admin/hub"),
     ("PATCH", "/admin/hub"),
     ("GET", "/admin/hub/served-certificate"),

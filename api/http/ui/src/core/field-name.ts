@@ -7,6 +7,12 @@ export const DEVICE_ID = "{deviceId}";
 export const measurementOperand = (name: string): string => `measurement('${name}')`;
 export const measurementIn = (operand: string): string | undefined => /^measurement\('(.*)'\)$/.exec(operand)?.[1];
 
+/** A window of a measurement in a rule, such as `avg('temperature', '15m')`. */
+export function windowIn(operand: string): { aggregate: string; name: string; length: string } | undefined {
+  const [, aggregate = "", name = "", length] = /^(\w+)\('([^']*)', *'([^']*)'\)$/.exec(operand) ?? [];
+  return length ? { aggregate, name, length } : undefined;
+}
+
 /** Replaces a device's id in a topic wherever it is not part of a longer word, as the hub does. */
 export function withoutId(topic: string, id: string): string {
   const literal = id.replace(/[$()*+.?[\\\]^{|}]/g, "\\$&");
@@ -44,7 +50,8 @@ export function shortName(name: string, names: string[], id?: string): string {
 
 /** Returns whether a rule's condition reads a field, by its name or as a path in any message's body. */
 export function readsField(condition: string, name: string, id = DEVICE_ID): boolean {
-  if (measurementIn(name)) return condition.includes(name);
+  const measurement = measurementIn(name);
+  if (measurement) return condition.includes(name) || condition.includes(`('${measurement}',`);
   const operands = condition.matchAll(/field\('((?:[^'\\]|\\.)*)'\)|\$body\.?([\p{L}\d_.[\]-]+)/gu);
   return [...operands].some(([, field, path]) =>
     path ? path === splitName(name, id)[0] : field?.replace(/\\(.)/g, "$1").replaceAll(DEVICE_ID, () => id) === name,

@@ -1,6 +1,6 @@
 // The hub's named measurements, and values as they are displayed.
 import type { Measurement as Definition, MeasurementSource } from "../schemas";
-import { DEVICE_ID, measurementIn } from "./field-name";
+import { DEVICE_ID, measurementIn, measurementOperand, windowIn } from "./field-name";
 import { cell, count } from "./format";
 import { api } from "./http";
 import { ExactNumber } from "./json";
@@ -38,6 +38,8 @@ export function withUnit(value: number, { decimals, unit }: Partial<Definition>)
  */
 export function displayValue(operand: string, value: unknown, unit?: string): string {
   if (typeof value !== "number" && !(value instanceof ExactNumber)) return cell(value);
+  const window = windowIn(operand);
+  if (window && window.aggregate !== "count") return displayValue(measurementOperand(window.name), value);
   const definition = definitionOf(operand);
   if (unit && measurementIn(operand)) return withUnit(Number(value), { ...definition, unit });
   if (definition) return withUnit(Number(value), definition);

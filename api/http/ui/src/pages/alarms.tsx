@@ -17,6 +17,7 @@ import type { AlarmRule } from "../schemas";
 import { coverageCell, ruleRoute } from "./alarms/coverage";
 import { OpenAlarms, PastAlarms, severityBadge } from "./alarms/list";
 import { Mutes, muteEditor } from "./alarms/mutes";
+import { withNotification } from "./alarms/notification";
 import { ruleEditor } from "./alarms/rule";
 
 const SEVERITIES = { "": "Any severity", critical: "Critical", warning: "Warning" };
@@ -99,7 +100,10 @@ export function Alarms({ params: { tab, q, rule, device, severity, acknowledged 
       <Heading
         title="Alarms"
         note="Devices whose values are out of bounds, or that have gone silent."
-        actions={may("write-configurations") && editorButton("New rule", "New alarm rule", ruleEditor, "primary")}
+        actions={
+          may("write-configurations") &&
+          editorButton("New rule", "New alarm rule", () => withNotification(ruleEditor()), "primary")
+        }
       />
       <Tabs
         look="tabs"

@@ -17,12 +17,12 @@ import { rowCheckbox, type Selection, SelectionActions } from "../parts/selectio
 import { type Order, Table } from "../parts/table";
 import type { AlarmRule, FleetDevice, FleetField } from "../schemas";
 import { MOST_ALARMS, useAlarms } from "./alarms/list";
-import { muteEditor } from "./alarms/mutes";
+import { muteEditor, type Scope, useMutes } from "./alarms/mutes";
 import { fleetThresholdEditor } from "./alarms/threshold";
 import { chosenColumns, columnsEditor, DEFAULT_COLUMNS, defaultFields, fleetColumns } from "./fleet/columns";
 import { Comparison } from "./fleet/comparison";
 import { defineButton, Measurements } from "./fleet/measurements";
-import { devicesOf, exportFleet, readFleet, rowKey, sortKey } from "./fleet/query";
+import { devicesOf, exportFleet, readFleet, readRows, rowKey, sortKey } from "./fleet/query";
 
 const REFRESH_MS = 1000;
 const FIELDS_REFRESH_MS = 15_000;
@@ -30,6 +30,7 @@ const FIELDS_REFRESH_MS = 15_000;
 interface View {
   /** The selected rows. */
   keys: string[];
+  fields: string[];
   where?: string;
   /** The labels of the numeric columns, by field. */
   choices: Fields;
@@ -38,14 +39,22 @@ interface View {
   isBoolean: (field: string) => boolean;
 }
 
-/** Returns a mute's scope for each selected sensor's name, and one for the selected rows without a sensor. */
-const muteScopes = (keys: string[]): Parameters<typeof muteEditor>[0] =>
-  [...Map.groupBy(keys, (key) => key.split("/")[1])].map(([sensor, group]) => ({
+/** Returns a mute's scope for the devices whose rows are all selected, and one for each sensor's name among the others. */
+async function muteScopes(keys: string[], fields: string[]): Promise<Scope[]> {
+  const where = `deviceId IN [${devicesOf(keys).map(quote).join(", ")}]`;
+  const unselected = (await readRows({ where }, fields)).map(rowKey).filter((key) => !keys.includes(key));
+  const partial = devicesOf(unselected);
+  const sensorOf = (key: string): string | undefined => {
+    const [id = "", sensor] = key.split("/");
+    return partial.includes(id) && !keys.includes(id) ? sensor : undefined;
+  };
+  return [...Map.groupBy(keys, sensorOf)].map(([sensor, group]) => ({
     deviceIds: devicesOf(group),
     sensor: sensor && decodeURIComponent(sensor),
   }));
+}
 
-function Actions({ keys, where, choices, field, isBoolean }: View): Content {
+function Actions({ keys, fields, where, choices, field, isBoolean }: View): Content {
   const ids = devicesOf(keys);
   const hasSelection = ids.length > 0;
   const scopes = {
@@ -63,7 +72,9 @@ function Actions({ keys, where, choices, field, isBoolean }: View): Content {
         editorButton("Set threshold", "Set a threshold", () =>
           fleetThresholdEditor({ column: field, choices, scopes, ids, where, isBoolean }),
         )}
-      {hasSelection && may("write-twins") && editorButton("Mute", "Mute alarms", () => muteEditor(muteScopes(keys)))}
+      {hasSelection &&
+        may("write-twins") &&
+        editorButton("Mute", "Mute alarms", async () => muteEditor(await muteScopes(keys, fields)))}
       {hasSelection && <Button onClick={() => setParams({ selected: "", compare: "" })}>Deselect</Button>}
     </>
   );
@@ -115,6 +126,7 @@ export function Fleet({ params }: Place): VNode {
   const filter = { where, alarms: params.alarms && "true" };
   const { fields, isReady, known, measured, definitions } = useColumns(params.fields, where);
   const alarms = useAlarms("/alarms", { max: MOST_ALARMS, order: "urgency" }).data ?? [];
+  const mutes = useMutes();
   const sort = fleetColumns(fields).some((column) => column && column[3] === params.sort) ? params.sort : undefined;
   const order = orderOf(sort ?? "deviceId", Boolean(sort && params.desc), fields);
   const query = { ...filter, field: fields, sort, descending: order.isDescending ? "true" : "", max: PAGE_SIZE };
@@ -163,7 +175,7 @@ export function Fleet({ params }: Place): VNode {
           />
         </div>
         <SelectionActions {...selection} noun={noun} hint="Select devices to compare or mute them">
-          <Actions keys={keys} where={where} choices={choices} field={field} isBoolean={isBoolean} />
+          <Actions keys={keys} fields={fields} where={where} choices={choices} field={field} isBoolean={isBoolean} />
         </SelectionActions>
         {rows.complete === false && <Notice tone="info" title="Reading older messages. Some values are still missing" />}
         <Table
@@ -173,7 +185,7 @@ export function Fleet({ params }: Place): VNode {
           rowKey={rowKey}
           order={order}
           empty={<Empty title={q || filter.alarms ? "No device matches" : "No devices yet"} />}
-          columns={[["Selected", checkbox, "pick"], ...fleetColumns(fields, alarms, hasSensors)]}
+          columns={[["Selected", checkbox, "pick"], ...fleetColumns(fields, alarms, mutes, hasSensors)]}
         />
       </div>
       <Measurements definitions={definitions} />

@@ -1,6 +1,6 @@
 // The alarm rules that a device's chart shows.
 import type { VNode } from "preact";
-import { measurementIn } from "../../core/field-name";
+import { measurementIn, windowIn } from "../../core/field-name";
 import { api, queryPage, quote } from "../../core/http";
 import { useLoad } from "../../core/load";
 import { withParams } from "../../core/location";
@@ -18,6 +18,8 @@ const RULES_REFRESH_MS = 60_000;
 /** A condition that ends in a comparison with a number or a boolean. */
 const COMPARISON = /^(.*?)\s*(?:([<>]=?)\s*(-?\d+(?:\.\d+)?)|=\s*(true|false))$/s;
 const SIDES: Record<string, string> = { ">": "above", ">=": "at least", "<": "below", "<=": "at most" };
+/** The functions of a window whose limit can be drawn among the readings. */
+const LEVELS = ["avg", "min", "max"];
 
 /** A rule on a chart's field. */
 export interface ChartRule {
@@ -54,10 +56,14 @@ export function useChartRules(subject: Subject, rules: AlarmRule[]): (field: Cha
     const spellings = operands(field, subject.id);
     const thresholds = rules.flatMap(({ name, raiseWhen }): ChartRule[] => {
       const [, left = "", operator = "", number, truth] = COMPARISON.exec(raiseWhen ?? "") ?? [];
-      if (!spellings.includes(left.replace(moduleTerm(subject), ""))) return [];
+      const operand = left.replace(moduleTerm(subject), "");
+      const window = windowIn(operand);
+      const isLevel = window && window.name === measurementIn(field.name) && LEVELS.includes(window.aggregate);
+      if (!spellings.includes(operand) && !isLevel) return [];
+      const over = window ? `${window.aggregate} over ${window.length} ` : "";
       const own = alarms.filter(({ rule }) => rule === name);
       if (truth) return [{ name, alarms: own, limit: `is ${truth}` }];
-      const limit = `${SIDES[operator]} ${number} ${definitionOf(field.name)?.unit ?? ""}`.trim();
+      const limit = `${over}${SIDES[operator]} ${number} ${definitionOf(field.name)?.unit ?? ""}`.trim();
       return [{ name, alarms: own, limit, threshold: Number(number) }];
     });
     const others = alarms

@@ -1,7 +1,7 @@
 // Open and past alarms as tables.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { measurementIn, splitName } from "../../core/field-name";
+import { measurementIn, splitName, windowIn } from "../../core/field-name";
 import { clock, count, duration, plural } from "../../core/format";
 import { apiExact, PAGE_SIZE } from "../../core/http";
 import { type Paged, usePages } from "../../core/load";
@@ -46,9 +46,12 @@ export const source = ({ deviceId, sensor }: Pick<Alarm, "deviceId" | "sensor">,
   </>
 );
 
-const fieldLabel = (operand: string, id: string): string =>
-  measurementIn(operand) ??
-  operand.replace(/^\$body\./, "").replace(/^field\('(.*)'\)$/, (_, name) => splitName(name, id)[0]);
+function fieldLabel(operand: string, id: string): string {
+  const window = windowIn(operand);
+  if (window) return `${window.aggregate} ${window.name} over ${window.length}`;
+  const field = operand.replace(/^\$body\./, "").replace(/^field\('(.*)'\)$/, (_, name) => splitName(name, id)[0]);
+  return measurementIn(operand) ?? field;
+}
 
 const pairs = (id: string, values: Alarm["values"] = {}, unit?: string): string =>
   Object.entries(values)

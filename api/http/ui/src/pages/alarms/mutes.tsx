@@ -1,22 +1,25 @@
 // Mutes, which hold back the notifications of alarms for a time.
-import { toTime } from "../../core/fields";
-import { count } from "../../core/format";
+import { toList, toTime } from "../../core/fields";
+import { clock, count } from "../../core/format";
 import { api } from "../../core/http";
 import { useApi } from "../../core/load";
 import { may } from "../../core/session";
 import { roost } from "../../core/shell";
 import type { Fields } from "../../parts/controls";
-import type { EditorProps } from "../../parts/editor";
-import { Card, type Content } from "../../parts/layout";
+import type { EditorProps, Inputs } from "../../parts/editor";
+import { Card, type Content, Notice } from "../../parts/layout";
 import { action } from "../../parts/overlay";
 import { Table } from "../../parts/table";
-import { ago } from "../../parts/values";
-import type { AlarmMute, AlarmMuteRequest } from "../../schemas";
+import { ago, badge } from "../../parts/values";
+import type { AlarmMute, AlarmMuteRequest, MuteWindow } from "../../schemas";
 
 const ROUTE = "/alarms/mutes";
 const MOST_NAMED_DEVICES = 5;
+const RECURRING = "recurring";
+const REFRESH_MS = 10_000;
+const DURATIONS = { "1h": "1 hour", "8h": "8 hours", "1d": "1 day", "7d": "7 days", "": "Until a time" };
 
-type Scope = Pick<AlarmMuteRequest, "deviceIds" | "rule" | "sensor">;
+export type Scope = Pick<AlarmMuteRequest, "deviceIds" | "rule" | "sensor">;
 
 function describe({ deviceIds, rule, sensor }: Scope): string {
   const named = deviceIds?.slice(0, MOST_NAMED_DEVICES).join(", ") || "All devices";
@@ -25,11 +28,29 @@ function describe({ deviceIds, rule, sensor }: Scope): string {
   return `${devices}${sensor ? `, sensor ${sensor}` : ""}: ${rule ?? "all rules"}`;
 }
 
-const terms = ({ duration, until, note }: Fields): Partial<Fields> => ({
-  duration: duration || undefined,
-  until: toTime(until),
-  note: note?.trim() || undefined,
-});
+const hours = ({ days, from, to, timeZone }: MuteWindow): string =>
+  `Every ${days?.join(", ") || "day"} from ${from} to ${to}, ${timeZone ?? "UTC"}`;
+
+function terms({ duration, until, note, days, from = "", to = "", timeZone }: Fields): AlarmMuteRequest {
+  const time =
+    duration === RECURRING
+      ? { window: { days: toList(days), from, to, timeZone } }
+      : { duration: duration || undefined, until: toTime(until) };
+  return { ...time, note: note?.trim() || undefined };
+}
+
+const windowInputs = (): Inputs => [
+  { name: "days", label: "Days", half: true, placeholder: "mon, tue, wed", hint: "Leave it empty for every day." },
+  { name: "from", label: "From", half: true, required: true, placeholder: "08:00" },
+  { name: "to", label: "To", half: true, required: true, placeholder: "18:00" },
+  {
+    name: "timeZone",
+    label: "Time zone",
+    required: true,
+    initial: Intl.DateTimeFormat().resolvedOptions().timeZone,
+    suggestions: Intl.supportedValuesOf("timeZone"),
+  },
+];
 
 /** Describes the form that creates a mute for each scope. */
 export const muteEditor = (scopes: Scope[]): EditorProps => ({
@@ -44,8 +65,7 @@ export const muteEditor = (scopes: Scope[]): EditorProps => ({
       ))}
       <p>New alarms are listed, but nobody is notified unless they are still open when the mute ends.</p>
       <p class="soft">
-        An alert that already fires in Alertmanager gets a silence, which stops its reminders. If the hub cannot create
-        one, they continue, and the endpoint's test says why. Reminders from other systems always continue.
+        Reminders by mail, chat and Alertmanager pause. Those of other systems continue.
       </p>
     </>
   ),
@@ -54,15 +74,22 @@ export const muteEditor = (scopes: Scope[]): EditorProps => ({
       name: "duration",
       label: "Duration",
       half: true,
-      choices: { "1h": "1 hour", "8h": "8 hours", "1d": "1 day", "7d": "7 days", "": "Until a time" },
+      choices: { ...DURATIONS, ...(may("write-configurations") && { [RECURRING]: "Each day or week" }) },
     },
     duration === "" && { name: "until", label: "Until", type: "datetime-local", required: true, half: true },
+    ...(duration === RECURRING ? windowInputs() : []),
     { name: "note", label: "Note" },
   ],
   command(values) {
-    const { duration, ...rest } = terms(values);
+    const { duration, until, window, note } = terms(values);
+    const weekly = window && {
+      days: window.days?.join(),
+      hours: `${window.from}-${window.to}`,
+      "time-zone": window.timeZone,
+    };
+    const flags = { for: duration, until, ...weekly, note };
     return scopes
-      .map(({ deviceIds, ...scope }) => roost("alarm mute", deviceIds ?? [], { ...scope, for: duration, ...rest }))
+      .map(({ deviceIds, ...scope }) => roost("alarm mute", deviceIds ?? [], { ...scope, ...flags }))
       .join("\n");
   },
   async run(values) {
@@ -72,9 +99,36 @@ export const muteEditor = (scopes: Scope[]): EditorProps => ({
   },
 });
 
-const unmuteButton = ({ id, deviceIds }: AlarmMute): Content =>
-  (deviceIds.length > 0 || may("write-configurations")) &&
+const unmuteButton = ({ id, deviceIds, window }: AlarmMute): Content =>
+  may("write-twins") &&
+  ((deviceIds.length > 0 && !window) || may("write-configurations")) &&
   action("Unmute", "The mute has ended", `${ROUTE}/${id}`, { method: "DELETE" });
+
+export const useMutes = (): AlarmMute[] => useApi<AlarmMute[]>(may("read-twins") && ROUTE, REFRESH_MS).data ?? [];
+
+/** Marks a device, or one of its sensors, that a mute names and applies to now. */
+export function mutedBadge(mutes: AlarmMute[], id: string, sensor?: string | null): Content {
+  const own = mutes.filter(
+    (mute) => mute.until && mute.deviceIds.includes(id) && (!mute.sensor || !sensor || mute.sensor === sensor),
+  );
+  const isWhole = own.some((mute) => !mute.rule && (!mute.sensor || sensor));
+  return own.length > 0 && badge(isWhole ? "muted" : "partly muted");
+}
+
+/** The mutes that name a device, for the top of its page. */
+export const MuteNotices = ({ id }: { id: string }): Content =>
+  useMutes()
+    .filter(({ deviceIds }) => deviceIds.includes(id))
+    .map((mute) => (
+      <Notice
+        key={mute.id}
+        tone="info"
+        title={mute.until ? `Muted until ${clock(mute.until)}` : "Muted at certain hours"}
+        actions={unmuteButton(mute)}
+      >
+        {[describe(mute), mute.window && hours(mute.window), mute.note].filter(Boolean).join(" · ")}
+      </Notice>
+    ));
 
 export function Mutes(): Content {
   const rows = useApi<AlarmMute[]>(ROUTE);
@@ -88,7 +142,7 @@ export function Mutes(): Content {
         rowKey={(mute) => mute.id}
         columns={[
           ["Devices and rule", describe, "wrap"],
-          ["Ends", (mute) => ago(mute.until)],
+          ["Ends", ({ window, until }) => (window ? hours(window) : ago(until)), "wrap"],
           ["By", (mute) => mute.createdBy],
           ["Note", (mute) => mute.note, "wrap"],
           may("write-twins") && ["Actions", unmuteButton, "actions"],

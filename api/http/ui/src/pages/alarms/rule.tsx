@@ -99,8 +99,12 @@ function dryRunReport({ dryRun, warnings, coverage }: AlarmRule): Content {
   );
 }
 
+export interface RuleEditor extends EditorProps {
+  nameOf: (values: Fields) => string;
+}
+
 /** Returns what all forms of rules share. `toRule` turns a form's values into the fields of a rule. */
-export function ruleActions(toRule: (values: Fields) => Partial<Fields>, stored?: AlarmRule): EditorProps {
+export function ruleActions(toRule: (values: Fields) => Partial<Fields>, stored?: AlarmRule): RuleEditor {
   const isStored = Boolean(stored);
   const put = (values: Fields, query = ""): Promise<AlarmRule> => {
     const rule = toRule(values);
@@ -118,6 +122,7 @@ export function ruleActions(toRule: (values: Fields) => Partial<Fields>, stored?
   };
   return {
     submit: isStored ? "Save" : "Create",
+    nameOf: (values) => toRule(values).name?.trim() ?? "",
     command(values) {
       const rule = toRule(values);
       return roost("alarm rule create", [rule.name?.trim()], {
@@ -144,7 +149,7 @@ export function ruleActions(toRule: (values: Fields) => Partial<Fields>, stored?
 }
 
 /** Describes the form for `stored`, or for a new rule. */
-export const ruleEditor = (stored?: AlarmRule): EditorProps => ({
+export const ruleEditor = (stored?: AlarmRule): RuleEditor => ({
   ...ruleActions((values) => values, stored),
   initial: {
     name: stored?.name,
@@ -184,7 +189,7 @@ export const ruleEditor = (stored?: AlarmRule): EditorProps => ({
       placeholder: "$body.temperature > 8",
       hint: stored
         ? "A change clears the open alarms that no longer meet it."
-        : "A limit may come from the twin, as in $twin.tags.limit.",
+        : "A limit may come from the twin, as in $twin.tags.limit. A measurement has averages: avg('temperature', '15m').",
     },
     kind === "values" && {
       name: "clearWhen",

@@ -10,7 +10,8 @@ import { fieldsOf, splitAtPosition, timedArrays } from "../device/fields";
 import type { Subject } from "../device/subject";
 import { measurementOffer } from "../fleet/measurements";
 import { devicesOf, readFleet, rowKey, sortKey } from "../fleet/query";
-import { DEVICES, HOLD_FOR, NAME, PER, ruleActions, SEVERITY, TIME_FROM } from "./rule";
+import { withNotification } from "./notification";
+import { DEVICES, HOLD_FOR, NAME, PER, type RuleEditor, ruleActions, SEVERITY, TIME_FROM } from "./rule";
 import { sensorMember } from "./sensors";
 
 const LONGEST_NAME = 64;
@@ -19,6 +20,14 @@ const MOST_NAMED_SENSORS = 4;
 const MOST_SAMPLES = 12;
 /** What may follow `$body` in a condition. */
 const PATH = /^(\.[\p{L}\d_-]+|\[\d+\])*$/u;
+
+const AVERAGES = {
+  "": "Each reading",
+  "5m": "The 5-minute average",
+  "15m": "The 15-minute average",
+  "1h": "The hourly average",
+  "1d": "The daily average",
+};
 
 export interface ChartField {
   /** Its name in the device's history. */
@@ -79,7 +88,8 @@ function freeName(field: string, ending: string, rules: AlarmRule[]): string {
 }
 
 /** Returns the conditions that raise and clear the alarm. */
-function conditions(left: string, { truth, side, threshold = "", reset = "" }: Fields): Fields {
+function conditions(operand: string, { truth, average, side, threshold = "", reset = "" }: Fields): Fields {
+  const left = average ? operand.replace(/measurement\((.*)\)$/, `avg($1, '${average}')`) : operand;
   const comparison = (rest: string): string => `${left} ${rest.trim()}`;
   if (truth) return { raiseWhen: comparison(`= ${truth}`) };
   const isAbove = side === "above";
@@ -95,6 +105,7 @@ function limitInputs({ side = "above" }: Fields, field: string, latest?: unknown
   const unit = definitionOf(field)?.unit;
   const isBoolean = typeof latest === "boolean";
   return [
+    Boolean(measurementIn(field)) && { name: "average", label: "Watch", choices: AVERAGES },
     {
       name: isBoolean ? "truth" : "side",
       label: "Raise an alarm when it is",
@@ -175,7 +186,7 @@ export async function thresholdEditor(subject: Subject, field: ChartField): Prom
   const advice = adviceFor(field, subject.id);
   const left = ({ everyItem }: Fields): string =>
     moduleTerm(subject) + (everyItem ? advice.items : operands(field, subject.id)[0]);
-  return {
+  return withNotification({
     ...ruleActions((values) => ({ ...values, ...conditions(left(values), values) })),
     initial: {
       name: freeName(field.name, subject.id, await readRules()),
@@ -190,7 +201,7 @@ export async function thresholdEditor(subject: Subject, field: ChartField): Prom
       DEVICES,
       ...adviceInputs(values, field.name, advice),
     ],
-  };
+  });
 }
 
 /** Returns the advice for each column, from the device whose messages need the most options. */
@@ -229,7 +240,7 @@ export async function fleetThresholdEditor(view: FleetThreshold): Promise<Editor
   const chosen = (values: Fields): string => values.column ?? column;
   const advice = (values: Fields): Advice => advised.get(chosen(values)) ?? { warnings: [] };
   const suggested = (values: Fields): string => freeName(chosen(values), "threshold", rules);
-  return {
+  const editor: RuleEditor = {
     ...ruleActions((values) => ({
       ...values,
       ...conditions((values.everyItem && advice(values).items) || fieldCall(chosen(values)), values),
@@ -247,4 +258,5 @@ export async function fleetThresholdEditor(view: FleetThreshold): Promise<Editor
       ...adviceInputs(values, chosen(values), advice(values)),
     ],
   };
+  return withNotification(editor);
 }

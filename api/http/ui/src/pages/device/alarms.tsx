@@ -2,15 +2,17 @@
 import type { VNode } from "preact";
 import { deviceLink } from "../../core/location";
 import { may } from "../../core/session";
+import { editorButton } from "../../parts/editor";
 import { Card, type Content, Empty, Notice } from "../../parts/layout";
 import { ago } from "../../parts/values";
 import { acknowledgement, cause, muteBadge, OpenAlarms, PastAlarms, severityTone, useAlarms } from "../alarms/list";
+import { MuteNotices, muteEditor } from "../alarms/mutes";
 import type { Subject } from "./subject";
 
-/** The open alarms, for the top of the device's summary. */
+/** The open alarms and the mutes, for the top of the device's summary. */
 export function AlarmNotices({ id, module }: Subject): Content {
   const { data } = useAlarms(!module && may("read-twins") && "/alarms", { device: id });
-  return data?.map((alarm) => (
+  const alarms = data?.map((alarm) => (
     <Notice
       key={`${alarm.rule} ${alarm.sensor}`}
       tone={severityTone(alarm.severity)}
@@ -22,11 +24,20 @@ export function AlarmNotices({ id, module }: Subject): Content {
       {alarm.acknowledgedTime && [" · ", acknowledgement(alarm)]} {muteBadge(alarm)}
     </Notice>
   ));
+  return [alarms, !module && <MuteNotices key="mutes" id={id} />];
 }
+
+const alarmActions = (id: string): Content => (
+  <>
+    <a href="#/alarms">All rules</a>
+    {may("write-twins") && editorButton("Mute device", `Mute ${id}`, () => muteEditor([{ deviceIds: [id] }]))}
+  </>
+);
 
 export const Alarms = ({ id }: Subject): VNode => (
   <>
-    <Card title="Open alarms" actions={<a href="#/alarms">All rules</a>}>
+    <MuteNotices id={id} />
+    <Card title="Open alarms" actions={alarmActions(id)}>
       <OpenAlarms
         filter={{ device: id }}
         empty={

@@ -13,8 +13,9 @@ import type { Input } from "../../parts/input";
 import type { Content } from "../../parts/layout";
 import type { Column } from "../../parts/table";
 import { ago, badge, labelled, soft } from "../../parts/values";
-import type { Alarm, AlarmRule, FleetDevice, FleetField, FleetValue } from "../../schemas";
+import type { Alarm, AlarmMute, AlarmRule, FleetDevice, FleetField, FleetValue } from "../../schemas";
 import { severityTone } from "../alarms/list";
+import { mutedBadge } from "../alarms/mutes";
 import { isMetadata, withoutPositions } from "../device/fields";
 import { MOST_COLUMNS, sortKey, valueIn } from "./query";
 
@@ -137,10 +138,15 @@ function valueCell(row: FleetDevice, name: string, alarms: Alarm[]): Content {
 
 type Columns = (Column<FleetDevice> | false)[];
 
-export const fleetColumns = (fields: string[], alarms: Alarm[] = [], hasSensors = false): Columns => [
+export const fleetColumns = (
+  fields: string[],
+  alarms: Alarm[] = [],
+  mutes: AlarmMute[] = [],
+  hasSensors = false,
+): Columns => [
   ["Device", (row) => labelled(row.deviceId, row.label), "id", "deviceId"],
   hasSensors && ["Sensor", (row) => row.sensor && <span title={row.sensor}>{row.sensor}</span>, "capped narrow"],
-  ["Alarms", (row) => alarmCount(row, alarms), "", "alarms"],
+  ["Alarms", (row) => alarmCount(row, alarms) ?? mutedBadge(mutes, row.deviceId, row.sensor), "", "alarms"],
   ...fields.map(
     (name): Column<FleetDevice> => [
       shortName(name, fields),

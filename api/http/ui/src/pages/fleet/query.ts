@@ -59,14 +59,19 @@ async function completePage(query: Params): Promise<FleetPage> {
   throw new Failure("The hub is still reading older messages. Try again later");
 }
 
-/** Saves all matches. They are ordered by id, so that changing values neither repeat nor skip a device. */
-export async function exportFleet(filter: Params, fields: string[]): Promise<void> {
+/** Returns all matches. They are ordered by id, so that changing values neither repeat nor skip a device. */
+export async function readRows(filter: Params, fields: string[]): Promise<FleetDevice[]> {
   const devices: FleetDevice[] = [];
   let page: FleetPage | undefined;
   do {
     page = await completePage({ ...filter, field: fields, max: LARGEST_PAGE, cursor: page?.cursor });
     devices.push(...page.devices);
   } while (page.cursor);
+  return devices;
+}
+
+export async function exportFleet(filter: Params, fields: string[]): Promise<void> {
+  const devices = await readRows(filter, fields);
   const names = (["label", "sensor"] as const).filter((name) => devices.some((row) => row[name]));
   const columns = [...COLUMNS, ...names];
   saveCsv("fleet.csv", [

@@ -17,6 +17,7 @@ import {
   removeEndpoint,
   updateEndpoint,
 } from "./document";
+import { testEditor } from "./endpoint-test";
 import { KINDS, type Setting, settingsOf } from "./kinds";
 
 type Values = Record<string, string | undefined>;
@@ -35,7 +36,7 @@ async function documentValue(setting: Setting, text: string, files: Files): Prom
 }
 
 /** Returns the document's fields for the settings that have a value. */
-async function toDocument(settings: Setting[], values: Values, files: Files): Promise<Record<string, unknown>> {
+export async function toDocument(settings: Setting[], values: Values, files: Files): Promise<Record<string, unknown>> {
   const fields: Record<string, unknown> = {};
   for (const setting of settings) {
     const text = values[setting.name];
@@ -44,7 +45,7 @@ async function toDocument(settings: Setting[], values: Values, files: Files): Pr
   return fields;
 }
 
-function toFlags(settings: Setting[], values: Values): Flags {
+export function toFlags(settings: Setting[], values: Values): Flags {
   const headers = Object.entries(toJson(values.headers) ?? {}).map(
     ([name, value]) => `${name}:${value === MASK ? MASK : "SECRET"}`,
   );
@@ -159,6 +160,7 @@ export function endpointButtons(health: EndpointHealth, routing?: Routing): Cont
   const backlog = sum(health.partitions, (partition) => partition.backlog);
   return [
     editorButton("Edit", `Edit ${name}`, () => editEndpoint(health)),
+    editorButton("Test", `Test ${name}`, () => testEditor(name)),
     pauseButton(health),
     editorButton("Replay", `Replay to ${name}`, () => replay(name)),
     confirmButton(
