@@ -181,11 +181,11 @@ def fleet(hub: DevHub, options: argparse.Namespace) -> None:
     print_row(f"all of {count:,} alarms, after their deadline", f"{time.monotonic() - deadline:.2f}")
 
 
-def with_readings(hub: DevHub, count: int) -> DevHub:
-    """Restarts the hub with `count` devices, each of which has sent one reading."""
+def with_readings(hub: DevHub, count: int, each: int = 1, seconds: int = 10) -> DevHub:
+    """Restarts the hub with `count` devices, which have sent `each` readings in the last `seconds`."""
     hub.roost("cluster", "status", "--wait")
     hub.system.stop()
-    shape = [f"--data={hub.system.folder}", f"--devices={count}", f"--readings={count}", "--seconds=10"]
+    shape = [f"--data={hub.system.folder}", f"--devices={count}", f"--readings={count * each}", f"--seconds={seconds}"]
     subprocess.run([str(hub.binaries / "roost-load"), "backfill", *shape], check=True, stdout=sys.stderr)
     hub.system.resume()
     hub = DevHub(hub.binaries, hub.system)
@@ -242,7 +242,7 @@ def publish(hub: DevHub, seconds: int, *shape: str) -> dict[str, Any]:
     return load(hub.binaries, "publish", "--json", *hub.target, "--window=16", *times, *shape)
 
 
-def measure_ingest(hub: DevHub, situation: str, seconds: int) -> Ingest:
+def measure_ingest(hub: DevHub, situation: str, seconds: int, *shape: str) -> Ingest:
     """Rules run after the acknowledgement, so both figures include the backlog that the load leaves to them."""
     pids = hub.system.pids()
     wait_until_idle(hub)
@@ -256,7 +256,7 @@ def measure_ingest(hub: DevHub, situation: str, seconds: int) -> Ingest:
         elif situation == CONTROL:
             stack.enter_context(repeating(partial(pause, pids), PAUSE_PERIOD))
         cpu_before = cpu_seconds(pids)
-        report = publish(hub, seconds)
+        report = publish(hub, seconds, *shape)
         evaluated += report["acked_in_all"] if situation not in (CONTROL, NEITHER) else 0
         catching_up = milliseconds(lambda: until("the rules", lambda: metrics(hub)[EVALUATED] >= evaluated, 0.05))
     return Ingest(

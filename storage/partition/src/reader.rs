@@ -39,6 +39,7 @@ use std::time::Duration;
 use roost_engine::StateStore;
 use roost_model::PartitionId;
 
+pub(crate) use self::recent::NewestMessages;
 use crate::error::PartitionError;
 use crate::index::{Catalog, IndexPath};
 use crate::position::Position;

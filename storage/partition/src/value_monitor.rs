@@ -352,6 +352,8 @@ impl ValueMonitor {
                 });
             });
         }
+        let next = coverage.to_raise.iter().take(MAX_CHANGES);
+        self.evaluator.read_ahead(next.map(|(device, _)| device))?;
         while self.raised.len() < MAX_CHANGES
             && !self.evaluator.alarms.is_full()
             && let Some((device, rule)) = coverage.to_raise.pop_first()
@@ -359,6 +361,7 @@ impl ValueMonitor {
             self.evaluator.raise_existing(&device, rule, now)?;
             self.raised.push((device, rule));
         }
+        self.evaluator.newest.clear();
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! Reads the last messages of single devices, for work that may do so for every device.
 
+use std::collections::HashMap;
 use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use roost_model::{DeviceId, Record, SequenceNumber, Timestamp};
 
 use super::Reader;
 use crate::error::PartitionError;
+use crate::table::identity::device_part;
 
 /// The number of messages that are read for all of a partition's devices together, within the next two limits.
 const ALL_MESSAGES: u64 = 50_000;
@@ -24,6 +26,12 @@ const WINDOWS_PER_MESSAGE: u64 = 64;
 const SAMPLE_BYTES: usize = 1 << 20;
 /// A device's last message, by its record, can be this much older than its last event.
 const LAST_MESSAGE_MARGIN: Duration = Duration::from_secs(60);
+
+/// The size at which [`Reader::newest_messages`] stops.
+const NEWEST_BYTES: usize = 16 << 20;
+
+/// The newest messages of some devices, newest first, by the devices' keys.
+pub(crate) type NewestMessages = HashMap<Box<[u8]>, Vec<(SequenceNumber, Timestamp, Record)>>;
 
 impl Reader {
     /// Returns how many of each device's messages may be read. A larger fleet gets fewer.
@@ -60,6 +68,40 @@ impl Reader {
             },
         )?;
         Ok(messages)
+    }
+
+    /// Returns up to `count` of each device's messages in the [recent window](Self::recent_window). Unlike a search for each
+    /// device, this reads every pack only once.
+    pub(crate) fn newest_messages(
+        &self,
+        devices: Vec<DeviceId>,
+        count: usize,
+    ) -> Result<NewestMessages, PartitionError> {
+        let (mut found, mut missing, mut bytes) = (NewestMessages::new(), devices.len() * count, 0);
+        let window = self.recent_window();
+        let mut query = EventQuery::of_devices(self.id, devices, window.end);
+        query.sources = vec![EventKind::Telemetry.name().to_owned()];
+        query.sequences = window;
+        self.scan_events_within(
+            &query,
+            &HistorySettings::default(),
+            u64::MAX,
+            |sequence, at, record| {
+                let own = found
+                    .entry(device_part(record.identity_key()).into())
+                    .or_default();
+                if own.len() < count {
+                    (missing, bytes) = (missing - 1, bytes + record.raw().len());
+                    own.push((sequence, at, record));
+                }
+                if missing > 0 && bytes < NEWEST_BYTES {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                }
+            },
+        )?;
+        Ok(found)
     }
 
     /// Visits the messages that a device and its modules have sent until a time, newest first. It searches enough of the

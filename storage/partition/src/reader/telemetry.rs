@@ -1,5 +1,6 @@
 //! Finds the events of devices through the [index](crate::table::window).
 
+use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
 
 use bytes::Bytes;
@@ -34,6 +35,8 @@ struct Lookup {
 /// The progress of one query.
 struct Scan<'a, F> {
     query: &'a EventQuery,
+    /// The keys of the query's devices.
+    devices: BTreeSet<&'a [u8]>,
     budget: &'a HistorySettings,
     visit: F,
     remaining: Range<SequenceNumber>,
@@ -77,6 +80,7 @@ impl Reader {
         let steps: ClockSteps = self.internal_entry(&ClockSteps::key())?.unwrap_or_default();
         let mut scan = Scan {
             query,
+            devices: query.devices().iter().map(identity::device_key).collect(),
             budget,
             visit: |event, at, record| visit(event, steps.ordered_time(event, at), record),
             remaining,
@@ -353,13 +357,9 @@ impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F>
         let mut found = Vec::new();
         let mut sequence = header.base_sequence;
         for (key, raw) in Record::frames(records) {
-            let sender = identity::device_part(key);
-            let is_selected = self
-                .query
-                .devices()
-                .iter()
-                .any(|device| identity::device_key(device) == sender);
-            if is_selected && self.remaining.contains(&sequence) {
+            if self.devices.contains(identity::device_part(key))
+                && self.remaining.contains(&sequence)
+            {
                 let record = Record::try_from(Bytes::copy_from_slice(raw))?;
                 if self.query.matches(&record) {
                     found.push((sequence, record));

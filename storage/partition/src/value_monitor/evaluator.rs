@@ -25,7 +25,7 @@ use super::senders::Senders;
 use super::transition::Arrival;
 use super::windows::Windows;
 use crate::error::PartitionError;
-use crate::reader::Reader;
+use crate::reader::{NewestMessages, Reader};
 use crate::table::identity;
 
 /// The size of the events that one call of [`Evaluator::evaluate`] reads. It stops early if they inflate to twice that.
@@ -40,6 +40,8 @@ pub(super) struct Evaluator {
     pub(super) senders: Senders,
     /// Shared with the evaluators of the survey, which only read them.
     pub(super) windows: Arc<Mutex<Windows>>,
+    /// The result of [`Self::read_ahead`], until it is used.
+    pub(super) newest: NewestMessages,
     pub(super) alarms: Alarms,
     /// Those of the previous version of the rules, until the stored ones are loaded.
     pub(super) previous: Option<Alarms>,
@@ -62,6 +64,7 @@ impl Evaluator {
             messages: rules.message_reader(),
             senders: Senders::new(reader, rules),
             windows: Arc::clone(windows),
+            newest: NewestMessages::new(),
             previous: None,
             alarms: Alarms {
                 rules: Arc::clone(rules),

@@ -7,13 +7,15 @@ use roost_model::alarm::{Fault, ValueCause, Verdict};
 use roost_model::document::RuleOptions;
 use roost_model::telemetry::MAX_SENSOR_LEAD;
 use roost_model::telemetry::Measurement;
-use roost_model::{DeviceId, Record, Timestamp};
+use roost_model::{DeviceId, Record, SequenceNumber, Timestamp};
 use serde_json::Value as Json;
 
 use super::evaluator::Evaluator;
 use super::phases::Slot;
 use super::rule_set::RuleSet;
+use super::rules::Rules;
 use crate::error::PartitionError;
+use crate::reader::NewestMessages;
 use crate::table::identity;
 
 /// The maximum number of sensors that one search remembers.
@@ -47,6 +49,30 @@ pub(super) struct LastMessages {
 }
 
 impl Evaluator {
+    /// Reads the messages that [`Self::latest`] is likely to need next for these devices.
+    pub(super) fn read_ahead<'d>(
+        &mut self,
+        devices: impl Iterator<Item = &'d DeviceId>,
+    ) -> Result<(), PartitionError> {
+        let (mut wanted, mut rules) = (Vec::new(), RuleSet::default());
+        for id in BTreeSet::from_iter(devices) {
+            let own = self.senders.device(identity::device_key(id))?.rules;
+            wanted.extend((!own.is_empty()).then(|| id.clone()));
+            rules |= own;
+        }
+        let mut conditions = self.rules.select(rules).map(|(_, rule)| &rule.conditions);
+        let count = if conditions.any(|it| it.has_sensors() || it.has_times()) {
+            self.reader.recent_depth() + Measurement::MESSAGES_PER_SENSOR
+        } else {
+            1
+        };
+        self.newest = match wanted.len() {
+            0 | 1 => NewestMessages::new(),
+            _ => self.reader.newest_messages(wanted, count as usize)?,
+        };
+        Ok(())
+    }
+
     /// Judges a device's messages until a time by the rules in `set`, newest first, until older ones cannot matter.
     ///
     /// It reads as far as the fleet's table does: the [depth](crate::Reader::recent_depth), and a few more messages for
@@ -81,31 +107,55 @@ impl Evaluator {
         };
         let mut undecided = set & device.rules;
         let mut needs_more = Ok(true);
-        reader.search_messages(
-            id,
-            until,
-            depth_for(expected),
-            &mut |sequence, at, record| {
-                let lacks_any = || {
-                    self.rules
-                        .select(undecided)
-                        .any(|(index, _)| found.slots.keys().all(|slot| slot.rule != index))
-                };
-                let is_near = found.count < depth_for(found.sensors.len().max(expected))
-                    || window.contains(&sequence) && lacks_any();
-                needs_more = if is_near && device.has_sent(record, at) {
-                    self.judge_earlier(record, at, &mut found, &mut undecided)
-                        .map(|()| !undecided.is_empty())
-                } else {
-                    Ok(false)
-                };
-                if matches!(needs_more, Ok(true)) {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                }
-            },
-        )?;
+        let newest = self.newest.remove(identity::device_key(id));
+        let newest = newest
+            .filter(|_| until == Timestamp::MAX)
+            .unwrap_or_default();
+        let lacks_any = |rules: &Rules, undecided, found: &LastMessages| {
+            let mut rules = rules.select(undecided);
+            rules.any(|(index, _)| found.slots.keys().all(|slot| slot.rule != index))
+        };
+        let is_shallow =
+            |found: &LastMessages| found.count < depth_for(found.sensors.len().max(expected));
+        let mut visit = |sequence, at, record: &Record| {
+            needs_more = if (is_shallow(&found) || window.contains(&sequence))
+                && device.has_sent(record, at)
+            {
+                self.judge_earlier(record, at, &mut found, &mut undecided)
+                    .map(|()| {
+                        !undecided.is_empty()
+                            && (is_shallow(&found) || lacks_any(&self.rules, undecided, &found))
+                    })
+            } else {
+                Ok(false)
+            };
+            if matches!(needs_more, Ok(true)) {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        };
+        if newest
+            .iter()
+            .try_for_each(|(sequence, at, record)| visit(*sequence, *at, record))
+            .is_continue()
+        {
+            let (end, until) = newest
+                .last()
+                .map_or((SequenceNumber(u64::MAX), until), |it| (it.0, it.1));
+            reader.search_messages(
+                id,
+                until,
+                depth_for(expected),
+                &mut |sequence, at, record| {
+                    if sequence < end {
+                        visit(sequence, at, record)
+                    } else {
+                        ControlFlow::Continue(())
+                    }
+                },
+            )?;
+        }
         needs_more.map(|_| found)
     }
 

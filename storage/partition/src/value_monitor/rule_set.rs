@@ -1,6 +1,6 @@
 //! Positions and sets of rules. Both are valid for one version of the [rules](super::rules::Rules).
 
-use std::ops::{BitAnd, Index, IndexMut};
+use std::ops::{BitAnd, BitOrAssign, Index, IndexMut};
 
 /// The position of a rule, by which lists with an item for each rule are indexed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,5 +67,11 @@ impl BitAnd for RuleSet {
 
     fn bitand(self, other: Self) -> Self {
         Self(self.0 & other.0)
+    }
+}
+
+impl BitOrAssign for RuleSet {
+    fn bitor_assign(&mut self, other: Self) {
+        self.0 |= other.0;
     }
 }

@@ -20,7 +20,7 @@ use crate::reader::Reader;
 use crate::table::identity::{device_key, parse_key};
 
 /// The number of devices that one step examines.
-const STEP_DEVICES: usize = 64;
+const STEP_DEVICES: usize = 2048;
 
 /// A handle to what a [`ValueMonitor`](super::ValueMonitor) knows about its devices. A rule is named by its entity tag.
 /// All methods block, on the disk or on a step of the monitor, and fail on a database error or a corrupt row.
@@ -59,6 +59,7 @@ impl RuleSurvey {
             devices.extend(page);
         }
         let mut evaluator = self.evaluator();
+        evaluator.read_ahead(devices.iter())?;
         for device in &devices {
             self.examine(&mut evaluator, device)?;
         }
@@ -217,6 +218,9 @@ impl RuleSurvey {
             return Ok(());
         }
         let mut evaluator = self.evaluator();
+        let own = page.items.iter().map(|(_, (alarm, _))| alarm);
+        let own = own.filter(|alarm| self.rules.position(alarm.rule_created_at).is_some());
+        evaluator.read_ahead(own.map(|alarm| &alarm.device))?;
         let mut alarms = Vec::from_iter(page.items.iter_mut().map(|(_, item)| item));
         alarms.sort_by_cached_key(|(alarm, _)| alarm.key());
         for group in alarms.chunk_by_mut(|left, right| {
