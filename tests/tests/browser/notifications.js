@@ -78,6 +78,8 @@ module.exports = {
     }
     await tab.row("low").getByText("Muted", { exact: true }).waitFor();
 
+    await open("devices?q=cellar");
+    await tab.row("cellar").getByText("Muted", { exact: true }).waitFor();
     await open("devices/cellar");
     await tab.sees("Muted until");
     await tab.push("Unmute");

@@ -129,7 +129,7 @@ class Notifications(unittest.TestCase):
     def await_delivery(self):
         def backlogs():
             endpoints = self.hub.call("GET", "/admin/routing/health")["value"]
-            return [partition["backlog"] for it in endpoints for partition in it["partitions"]]
+            return [partition["backlog"] for it in endpoints if not it.get("isPaused") for partition in it["partitions"]]
 
         until("an empty backlog", lambda: not any(backlogs()))
 
@@ -274,6 +274,8 @@ class Notifications(unittest.TestCase):
         server = self.smtp()
         self.route("mail", "first", *server.options(), "--to", "first@example.com")
         self.route("mail", "second", *server.options(), "--to", "second@example.com", "--after", "10s")
+        self.route("mail", "paused", *server.options(), "--to", "paused@example.com", "--after", "1s")
+        self.roost("endpoint", "pause", "paused")
         self.hub.call("PUT", "/devices/muted", {})
         mute = json.loads(self.roost("alarm", "mute", "muted", "--for", "1h", "--json"))
         server.kill()
@@ -297,6 +299,7 @@ class Notifications(unittest.TestCase):
         expected = [("CLEARED", "ignored"), ("OPEN", "ignored"), ("OPEN", "muted")]
         until("both mails", lambda: server.alarms("second@example.com") == expected, 2 * TIMEOUT)
         self.assertGreater(time.monotonic() - unmuted_at, 10)
+        self.assertEqual(server.mails("paused@example.com"), [])
 
 
 if __name__ == "__main__":

@@ -3,6 +3,7 @@
 //! All methods that ask a leader or change something fail with 503001 when a partition has no leader.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use easy_ext::ext;
 use futures::future::{join_all, try_join_all};
@@ -15,9 +16,12 @@ use roost_model::alarm::{
 use roost_model::page::{PageRange, SortedPage};
 use roost_model::{DeviceId, ErrorCode, Identity, Level, PartitionId, Precondition, Timestamp};
 use roost_partition::operation::HandleAlarms;
+use tokio::time::timeout;
 
 use super::AlarmsExt as _;
 
+/// How long the search for the deleted devices of mutes may take.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_HANDLED_ALARMS: usize = 1000;
 /// No rule and sensor together have longer names.
 const MAX_NAME_BYTES: usize = 320;
@@ -123,14 +127,10 @@ pub impl HubClient {
     }
 
     /// Like [`Self::alarm_mutes`], without the devices that have been deleted, and the mutes that name only those.
-    ///
-    /// # Errors
-    /// 503001 when a partition has no leader.
-    async fn effective_mutes(&self) -> Result<AlarmMutes, HubError> {
+    async fn effective_mutes(&self) -> AlarmMutes {
         let mut mutes = self.alarm_mutes();
-        let deleted = deleted_devices(self, &mutes).await?;
-        mutes.remove_devices(&deleted);
-        Ok(mutes)
+        mutes.remove_devices(&deleted_devices(self, &mutes).await);
+        mutes
     }
 
     /// Stores a mute, whose `author` has the present time, and returns its id.
@@ -141,10 +141,7 @@ pub impl HubClient {
         if mute.window().is_some() {
             self.require_level(Level::V0_8, "recurring mutes")?;
         }
-        // A partition without a leader must not prevent a mute.
-        let deleted = deleted_devices(self, &self.alarm_mutes())
-            .await
-            .unwrap_or_default();
+        let deleted = deleted_devices(self, &self.alarm_mutes()).await;
         let add = |mutes: &mut AlarmMutes| {
             mutes.remove_devices(&deleted);
             mutes.add(mute.clone()).map_err(invalid)
@@ -190,25 +187,23 @@ pub(super) async fn unmute_rule(hub: &HubClient, rule: &str) -> Result<(), HubEr
     Ok(())
 }
 
-async fn deleted_devices(
-    hub: &HubClient,
-    mutes: &AlarmMutes,
-) -> Result<BTreeSet<DeviceId>, HubError> {
+/// Returns the devices of these mutes that are known to be deleted. A partition without a leader must not hold up a mute.
+async fn deleted_devices(hub: &HubClient, mutes: &AlarmMutes) -> BTreeSet<DeviceId> {
     let named = BTreeSet::from_iter(mutes.by_id.values().flat_map(|mute| &mute.devices));
     let identities = Vec::from_iter(named.into_iter().cloned().map(Identity::device));
     let mut deleted = BTreeSet::new();
-    for some in identities.chunks(CONCURRENT_READS) {
-        let found = join_all(some.iter().map(|identity| hub.identity(identity))).await;
-        for (identity, result) in some.iter().zip(found) {
-            match result {
-                Err(error) if error.code() == ErrorCode::DeviceNotFound => {
+    let search = async {
+        for some in identities.chunks(CONCURRENT_READS) {
+            let found = join_all(some.iter().map(|identity| hub.identity(identity))).await;
+            for (identity, result) in some.iter().zip(found) {
+                if result.is_err_and(|error| error.code() == ErrorCode::DeviceNotFound) {
                     deleted.insert(identity.device.clone());
                 }
-                other => drop(other?),
             }
         }
-    }
-    Ok(deleted)
+    };
+    let _ = timeout(SEARCH_TIMEOUT, search).await;
+    deleted
 }
 
 /// Returns the id of the newest mute.

@@ -28,10 +28,10 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Lists the mutes that have not ended. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms/mutes",
     operation_id = "listAlarmMutes",
-    responses((status = 200, body = Vec<AlarmMute>), (status = 503))))]
+    responses((status = 200, body = Vec<AlarmMute>))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
     let mutes = Box::pin(call.hub().effective_mutes())
-        .await?
+        .await
         .by_id
         .into_iter();
     respond::document(&Vec::from_iter(

@@ -14,7 +14,8 @@ import { isCondition } from "../parts/search";
 import { rowCheckbox } from "../parts/selection";
 import { type Column, type Order, Table } from "../parts/table";
 import { ago, badge, device, soft } from "../parts/values";
-import type { FleetDevice } from "../schemas";
+import type { AlarmMute, FleetDevice } from "../schemas";
+import { mutedBadge, useMutes } from "./alarms/mutes";
 import { Device } from "./device";
 import { newDeviceEditor } from "./device/identity";
 import { exportDevices } from "./devices/export";
@@ -97,9 +98,12 @@ function useMatchCount({ q, filter, anywhere }: Place["params"], rows: Paged<Row
   return isKnown ? (vitals.value.data?.devices ?? undefined) : counted;
 }
 
-const columns = (paths: string[], alarmed: FleetDevice[] = []): (Column<Row> | false)[] => [
+const columns = (paths: string[], mutes: AlarmMute[], alarmed: FleetDevice[] = []): (Column<Row> | false)[] => [
   ["Device", (row) => <span title={row.deviceId}>{device(row.deviceId)}</span>, "id", "deviceId"],
-  alarmed.length > 0 && ["Alarms", (row) => alarmCount(alarmed.find(({ deviceId }) => deviceId === row.deviceId))],
+  (alarmed.length > 0 || mutes.length > 0) && [
+    "Alarms",
+    (row) => alarmCount(alarmed.find(({ deviceId }) => deviceId === row.deviceId)) ?? mutedBadge(mutes, row.deviceId),
+  ],
   ["State", (row) => badge(row.status === "disabled" ? row.status : row.connectionState), "untitled", "connectionState"],
   ["Since", (row) => ago(row.connectionStateUpdatedTime), "minor", "connectionStateUpdatedTime"],
   ["Last activity", (row) => ago(row.lastActivityTime), "minor", "lastActivityTime"],
@@ -155,6 +159,7 @@ function List(place: Place): VNode {
   const canSelect = (may("write-devices") || may("write-twins")) && shown.length + selected.length > 0;
   const selection = { ids: selected, shown, onChange: setSelected };
   const fleet = useLoad(mayReadFleet() && shown.join(" "), () => readFleet({ device: shown, alarms: "true" })).data;
+  const mutes = useMutes().filter(({ deviceIds, until }) => until && deviceIds.some((id) => shown.includes(id)));
   const all = canQuery && matches !== undefined && matches > shown.length ? { params, count: matches } : undefined;
   return (
     <>
@@ -184,7 +189,7 @@ function List(place: Place): VNode {
           order={canQuery ? order : undefined}
           columns={[
             canSelect && ["Selected", (row) => rowCheckbox(selection, row.deviceId), "pick"],
-            ...columns(paths, fleet?.devices),
+            ...columns(paths, mutes, fleet?.devices),
           ]}
         />
       </div>
