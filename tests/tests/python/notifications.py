@@ -73,7 +73,7 @@ class Chat(ThreadingHTTPServer):
 
 
 class Notifications(unittest.TestCase):
-    """Each test has its own rule, endpoints and devices. The hub has one partition, and so sends one batch at a time."""
+    """Each test has its own endpoints and devices. The hub has one partition, and so sends one batch at a time."""
 
     maxDiff = None
 
@@ -110,7 +110,8 @@ class Notifications(unittest.TestCase):
             self.hub.call("PUT", f"/devices/{device}", {})
             self.hub.call("PATCH", f"/twins/{device}", {"tags": tags})
         self.post(device, {"t": temperature})
-        until("the alarm", lambda: bool(self.hub.call("GET", f"/alarms?device={device}")["alarms"]) == (temperature > 8))
+        is_warm = temperature > 8
+        until("the alarm", lambda: bool(self.hub.call("GET", f"/alarms?device={device}")["alarms"]) == is_warm)
 
     def post(self, device, body):
         headers = {"Authorization": token(self.hub.name, self.hub.parts["SharedAccessKey"], "iothubowner")}
@@ -129,7 +130,8 @@ class Notifications(unittest.TestCase):
     def await_delivery(self):
         def backlogs():
             endpoints = self.hub.call("GET", "/admin/routing/health")["value"]
-            return [partition["backlog"] for it in endpoints if not it.get("isPaused") for partition in it["partitions"]]
+            running = [it for it in endpoints if not it.get("isPaused")]
+            return [partition["backlog"] for it in running for partition in it["partitions"]]
 
         until("an empty backlog", lambda: not any(backlogs()))
 
@@ -202,7 +204,8 @@ class Notifications(unittest.TestCase):
         shown = [self.await_status("slack", "no hook"), json.dumps(self.hub.call("GET", "/admin/routing"))]
         chat.status = 200
         self.await_delivery()
-        shown += [self.roost("events", "--since", "10m", "--json"), *(it.read_text() for it in self.cluster.folder.glob("*.log"))]
+        shown += [self.roost("events", "--since", "10m", "--json")]
+        shown += [it.read_text() for it in self.cluster.folder.glob("*.log")]
         self.assertEqual([it for it in shown if SECRET in it], [])
 
         paths, headers, bodies = zip(*(chat.requests[name] for name in formats), strict=True)
