@@ -17,8 +17,10 @@ use super::AlarmsExt as _;
 use crate::jobs::preview_targets;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a request to raise existing alarms waits, first for the survey of the devices and then for the alarms.
-const RAISE_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long a request to raise existing alarms waits for them. It is less than the command's timeout.
+const RAISE_TIMEOUT: Duration = Duration::from_secs(50);
+/// How much of that it first waits for the survey of the devices, so that it can count them.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The coverage of alarm rules.
 #[ext(AlarmTargetsExt)]
@@ -82,8 +84,8 @@ pub impl HubClient {
             let reason = "a rule with silentFor raises its alarms without a request";
             return Err(HubError::new(ErrorCode::ArgumentInvalid, reason));
         }
-        self.alarm_coverage(RAISE_TIMEOUT).await?;
         let deadline = Instant::now() + RAISE_TIMEOUT;
+        self.alarm_coverage(SURVEY_TIMEOUT).await?;
         let mut devices = 0;
         while Instant::now() < deadline {
             let counts = survey_alarm_rules(self, Some(rule.etag()))

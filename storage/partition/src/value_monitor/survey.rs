@@ -194,10 +194,11 @@ impl RuleSurvey {
     }
 
     /// Has the monitor start the alarms of the devices that [meet](CoverageCounts::meeting) a rule's condition. A device
-    /// leaves that count once its alarm is stored.
+    /// leaves that count once its alarm is stored. Does nothing while the monitor is busy with earlier devices, so the caller
+    /// repeats it until the count is zero.
     pub fn raise_existing(&self, rule: ETag) -> Result<(), PartitionError> {
         let coverage = &mut *self.coverage.lock();
-        if let Some(index) = self.position(rule) {
+        if let Some(index) = self.position(rule).filter(|_| coverage.to_raise.is_empty()) {
             for (key, _) in coverage
                 .devices
                 .iter()

@@ -84,7 +84,11 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let rule = hub
         .save_alarm_rule(name, &spec, may_replace, precondition)
         .await?;
-    let reads_events = call.require_all_events("a dry run").is_ok();
+    let is_new_severity = stored.is_some_and(|before| {
+        let severity = rule.severity;
+        before.severity != severity && rule == StoredRule { severity, ..before }
+    });
+    let reads_events = !is_new_severity && call.require_all_events("a dry run").is_ok();
     let warnings = warnings::check_saved(hub, name, (&spec, &rule), reads_events).await;
     // The rule is stored, so missing counts must not fail the request.
     let coverage = match rule.value {
