@@ -63,13 +63,12 @@ async fn every_node_reports_all_nodes_and_a_leader_for_every_partition() {
     }
 }
 
-/// Returns the last and the purged index of a partition's log on a node.
-async fn log(hub: &TestCluster, id: u64, partition: u16) -> Result<(u64, u64), String> {
+/// Returns the last index of a partition's log on a node.
+async fn last_index(hub: &TestCluster, id: u64, partition: u16) -> Result<u64, String> {
     let status = hub.owner_at(id).cluster().await;
     let status = status.map_err(|error| format!("{error:#}"))?;
     let replica = &status.partitions[usize::from(partition)];
-    let end = replica.last_log_index.ok_or("no replica")?;
-    Ok((end, replica.purged_index.unwrap_or(0)))
+    Ok(replica.last_log_index.ok_or("no replica")?)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -80,7 +79,7 @@ async fn a_returning_node_catches_up_from_the_log() {
     let options = hub
         .trust()
         .options(hub.node(1).mqtt_address(), &device.credential);
-    let (missed_from, _) = log(&hub, 3, device.partition).await.unwrap();
+    last_index(&hub, 3, device.partition).await.unwrap();
 
     hub.kill(3);
     let client = Client::connect(options).await.unwrap();
@@ -92,20 +91,20 @@ async fn a_returning_node_catches_up_from_the_log() {
         ack.await.unwrap().await.unwrap();
         sent += 1;
     }
-    let (end, _) = log(&hub, 1, device.partition).await.unwrap();
+    let end = last_index(&hub, 1, device.partition).await.unwrap();
 
     hub.start_node(3);
     let caught_up = until(
         "a node that has caught up",
         Timeout::seconds(180),
-        async || match log(&hub, 3, device.partition).await? {
-            (has, purged) if has >= end => Ok(purged),
-            (has, _) => Err(format!("it has {has} of {end} entries")),
+        async || match last_index(&hub, 3, device.partition).await? {
+            has if has >= end => Ok(()),
+            has => Err(format!("it has {has} of {end} entries")),
         },
     );
-    let purged = caught_up.await.unwrap();
-    assert!(
-        purged <= missed_from,
-        "the node received a snapshot: {purged} > {missed_from}"
-    );
+    caught_up.await.unwrap();
+    // The purged index cannot tell, because a node purges its log soon after it has caught up.
+    let probes = hub.probes(3);
+    let snapshots = probes.metric("roost_raft_snapshots_installed_total");
+    assert_eq!(snapshots.await.unwrap(), 0.0);
 }
