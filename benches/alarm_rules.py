@@ -53,23 +53,32 @@ def coverage(hub: DevHub, quick: bool) -> None:
 
 
 def windows(hub: DevHub, quick: bool) -> None:
-    count, connections, rounds, seconds = (1_000, 50, 2, 1) if quick else (100_000, 2_000, 6, 4)
-    hub = with_readings(hub, count, 10, 600)
-    hub.roost("measurement", "set", "temperature", "--path", "temperature")
+    """Each rule has a hub of its own, so that no round includes the work that follows a change of rules."""
+    count, connections, rounds, seconds = (1_000, 50, 2, 1) if quick else (100_000, 500, 10, 5)
     shape = f"--connections={connections}"
-    publish(hub, seconds, shape)
     runs: dict[str, list[Ingest]] = {PLAIN: [], WINDOW: []}
-    for turn in range(rounds):
-        # Reversing every other round cancels a steady drift.
-        for condition in reversed(runs) if turn % 2 else runs:
-            save_rule(hub, "create", "warm", "--replace", "--when", condition)
-            runs[condition].append(measure_ingest(hub, condition, seconds, shape))
+    with new_hub(hub.binaries, is_second=True) as second:
+        hubs = {PLAIN: with_readings(hub, count, 10, 600), WINDOW: with_readings(second, count, 10, 600)}
+        for condition, own_hub in hubs.items():
+            own_hub.roost("measurement", "set", "temperature", "--path", "temperature")
+            save_rule(own_hub, "create", "warm", "--when", condition)
+            # The first load creates its devices.
+            publish(own_hub, seconds, shape)
+        for turn in range(rounds):
+            # Reversing every other round cancels a steady drift.
+            for condition in reversed(runs) if turn % 2 else runs:
+                for own_hub in hubs.values():
+                    wait_until_idle(own_hub, 30)
+                runs[condition].append(measure_ingest(hubs[condition], condition, seconds, shape))
     print_head(f"ingest, {count + connections:,} sensors", "msg/s", "ratio (range)", "CPU µs for a message")
     for condition, own in runs.items():
         ratios = [run.per_second / base.per_second for run, base in zip(own, runs[PLAIN], strict=True)]
         rate, cpu = (median(figures) for figures in zip(*own, strict=True))
         ratio = f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
         print_row(f"`{condition}`", f"{rate:,.0f}", ratio, f"{cpu:.1f}")
+    print_head("after that load, which the other devices have not joined", "seconds")
+    cold = ["--when", "measurement('temperature') < 0"]
+    timed("the coverage of a new rule on a measurement", lambda: save_rule(hubs[PLAIN], "create", "cold", *cold))
 
 
 def count_alarms(inbox: Path) -> list[int]:

@@ -77,7 +77,7 @@ SECTIONS = [
         "--readings 200000 --rounds 1 --seconds 3",
     ),
     Section("alarms", "alarms and the fleet's values", 12, script("alarms.py"), "--quick"),
-    Section("alarm-rules", "new rules, windows and mails", 18, script("alarm_rules.py"), "--quick"),
+    Section("alarm-rules", "new rules, windows and mails", 9, script("alarm_rules.py"), "--quick"),
     Section("reports", "reports", 4, script("reports.py"), "--quick"),
     Section("tokens", "tokens and the IP filter", 1, script("tokens.py"), "--quick"),
     Section("archive", "continuous backup", 3, script("archive.py"), "--quick"),

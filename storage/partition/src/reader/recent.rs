@@ -12,7 +12,7 @@ use roost_model::{DeviceId, Record, SequenceNumber, Timestamp};
 
 use super::Reader;
 use crate::error::PartitionError;
-use crate::table::identity::device_part;
+use crate::table::identity::{device_key, device_part};
 
 /// The number of messages that are read for all of a partition's devices together, within the next two limits.
 const ALL_MESSAGES: u64 = 50_000;
@@ -27,8 +27,10 @@ const SAMPLE_BYTES: usize = 1 << 20;
 /// A device's last message, by its record, can be this much older than its last event.
 const LAST_MESSAGE_MARGIN: Duration = Duration::from_secs(60);
 
-/// The size at which [`Reader::newest_messages`] stops.
+/// The size at which a scan of [`Reader::newest_messages`] stops.
 const NEWEST_BYTES: usize = 16 << 20;
+/// The longest range of events whose index it searches for devices without a recent message.
+const MAX_QUIET_EVENTS: u64 = 1 << 22;
 
 /// The newest messages of some devices, newest first, by the devices' keys.
 pub(crate) type NewestMessages = HashMap<Box<[u8]>, Vec<(SequenceNumber, Timestamp, Record)>>;
@@ -70,38 +72,74 @@ impl Reader {
         Ok(messages)
     }
 
-    /// Returns up to `count` of each device's messages in the [recent window](Self::recent_window). Unlike a search for each
-    /// device, this reads every pack only once.
+    /// Returns up to `count` of each device's newest messages. Unlike a search for each device, this reads a pack only once,
+    /// but it may find fewer.
     pub(crate) fn newest_messages(
         &self,
         devices: Vec<DeviceId>,
         count: usize,
     ) -> Result<NewestMessages, PartitionError> {
-        let (mut found, mut missing, mut bytes) = (NewestMessages::new(), devices.len() * count, 0);
-        let window = self.recent_window();
-        let mut query = EventQuery::of_devices(self.id, devices, window.end);
-        query.sources = vec![EventKind::Telemetry.name().to_owned()];
-        query.sequences = window;
-        self.scan_events_within(
-            &query,
-            &HistorySettings::default(),
-            u64::MAX,
-            |sequence, at, record| {
-                let own = found
-                    .entry(device_part(record.identity_key()).into())
-                    .or_default();
-                if own.len() < count {
-                    (missing, bytes) = (missing - 1, bytes + record.raw().len());
-                    own.push((sequence, at, record));
-                }
-                if missing > 0 && bytes < NEWEST_BYTES {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                }
-            },
-        )?;
+        let (mut found, window) = (NewestMessages::new(), self.recent_window());
+        if !self.collect_messages(devices.clone(), window.clone(), count, &mut found)? {
+            return Ok(found);
+        }
+        // Quiet devices get a scan of their own, which skips the messages of the busy ones.
+        let (mut quiet, mut oldest, mut newest) = (Vec::new(), Timestamp::MAX, Timestamp::NEVER);
+        for device in devices {
+            if !found.contains_key(device_key(&device))
+                && let last = self.last_message_at(&device)?
+                && !last.is_never()
+            {
+                (oldest, newest) = (oldest.min(last), newest.max(last));
+                quiet.push(device);
+            }
+        }
+        if !quiet.is_empty() {
+            let end = self.sequence_at_or_after(newest.saturating_add(LAST_MESSAGE_MARGIN))?;
+            let end = end.min(window.start);
+            let length = window.end.get() - window.start.get();
+            let start = self
+                .sequence_at_or_after(oldest)?
+                .get()
+                .saturating_sub(length);
+            let start = start.max(end.get().saturating_sub(MAX_QUIET_EVENTS));
+            self.collect_messages(
+                quiet,
+                SequenceNumber(start).min(end)..end,
+                count,
+                &mut found,
+            )?;
+        }
         Ok(found)
+    }
+
+    /// Adds up to `count` of each device's last messages in a range. Returns whether it has scanned the whole range.
+    fn collect_messages(
+        &self,
+        devices: Vec<DeviceId>,
+        sequences: Range<SequenceNumber>,
+        count: usize,
+        found: &mut NewestMessages,
+    ) -> Result<bool, PartitionError> {
+        let (mut missing, mut bytes) = (devices.len() * count, 0);
+        let mut query = EventQuery::of_devices(self.id, devices, sequences.end);
+        query.sources = vec![EventKind::Telemetry.name().to_owned()];
+        query.sequences = sequences;
+        let budget = HistorySettings::default();
+        let scan = self.scan_events_within(&query, &budget, u64::MAX, |sequence, at, record| {
+            let key = device_part(record.identity_key());
+            let own = found.entry(key.into()).or_default();
+            if own.len() < count {
+                (missing, bytes) = (missing - 1, bytes + record.raw().len());
+                own.push((sequence, at, record));
+            }
+            if missing > 0 && bytes < NEWEST_BYTES {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        })?;
+        Ok(scan.remaining.is_empty())
     }
 
     /// Visits the messages that a device and its modules have sent until a time, newest first. It searches enough of the

@@ -295,3 +295,24 @@ fn a_limited_dry_run_reads_the_newest_events_and_says_where_it_began() {
     assert_eq!((whole.messages, whole.is_truncated), (4, false));
     assert_eq!((whole.from, whole.raised), (start, 2));
 }
+
+#[test]
+fn the_coverage_has_the_newest_message_of_quiet_devices_behind_a_busy_one() {
+    let mut leader = Leader::new(&["busy", "cooled", "mute", "warm", "warm-door"]);
+    for (name, first, last) in [("cooled", 9, 1), ("warm", 1, 9), ("warm-door", 1, 9)] {
+        leader.send(name, first);
+        leader.send(name, last);
+    }
+    leader.send_body("warm-door", r#"{"door":"open"}"#);
+    leader.wait(600);
+    let busy = leader.replica.reader().identity(&id("busy")).unwrap();
+    let batch = vec![one_shot(&busy.unwrap(), r#"{"t":1}"#); 1000];
+    while leader.replica.reader().recent_window().start.get() < 1000 {
+        leader.replica.append(&batch);
+    }
+    leader.wait(1);
+    leader.save(&spec(TOO_WARM, 0, ""));
+    leader.run();
+    let counts = leader.values.survey().counts()[0].1;
+    assert_eq!((counts.judged, counts.unjudged, counts.meeting), (4, 1, 2));
+}
