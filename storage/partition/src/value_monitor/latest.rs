@@ -12,8 +12,10 @@ use serde_json::Value as Json;
 
 use super::evaluator::Evaluator;
 use super::phases::Slot;
+use super::repeats::StoredMessage;
 use super::rule_set::RuleSet;
 use super::rules::Rules;
+use super::window::Window;
 use crate::error::PartitionError;
 use crate::reader::NewestMessages;
 use crate::table::identity;
@@ -46,6 +48,8 @@ pub(super) struct LastMessages {
     sensors: BTreeSet<String>,
     /// If set, the items of other sources are ignored.
     source: Option<u32>,
+    /// The windows that were rebuilt for this device.
+    windows: BTreeMap<usize, Window>,
 }
 
 impl Evaluator {
@@ -121,7 +125,7 @@ impl Evaluator {
             needs_more = if (is_shallow(&found) || window.contains(&sequence))
                 && device.has_sent(record, at)
             {
-                self.judge_earlier(record, at, &mut found, &mut undecided)
+                self.judge_earlier((sequence, at, record), &mut found, &mut undecided)
                     .map(|()| {
                         !undecided.is_empty()
                             && (is_shallow(&found) || lacks_any(&self.rules, undecided, &found))
@@ -162,16 +166,24 @@ impl Evaluator {
     /// Adds a message that has arrived before all in `found`, and removes the rules for which earlier ones cannot matter.
     fn judge_earlier(
         &mut self,
-        record: &Record,
-        at: Timestamp,
+        (sequence, at, record): (SequenceNumber, Timestamp, &Record),
         found: &mut LastMessages,
         undecided: &mut RuleSet,
     ) -> Result<(), PartitionError> {
         let mut reading = self.messages.read(record, at);
         if self.rules.has_windows() {
             let key = identity::device_part(record.identity_key());
-            let device = self.senders.device(key)?;
-            reading.set_windows(self.windows.lock().current(key, device, &reading));
+            let message = StoredMessage {
+                reader: &self.reader,
+                rules: &self.rules,
+                device: self.senders.device(key)?,
+                record,
+                sequence,
+                at,
+            };
+            let windows = self.windows.lock();
+            let states = windows.current(&message, &reading, &mut found.windows)?;
+            reading.set_windows(states);
         }
         found.count += 1;
         found.has_binary |= reading.is_binary();

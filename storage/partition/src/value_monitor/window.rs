@@ -187,6 +187,28 @@ impl Window {
         Ok(())
     }
 
+    /// Returns this window for only the device of a message, from its history up to and including that message. It can be
+    /// judged at the time `end`, and at the arrival of any message that this one has.
+    pub(super) fn rebuild(
+        &self,
+        message: &StoredMessage<'_>,
+        measurement: &NamedMeasurement,
+        end: Timestamp,
+    ) -> Result<Self, PartitionError> {
+        let since = self.complete_since(identity::device_part(message.record.identity_key()));
+        let mut rebuilt = Self {
+            filled_since: Timestamp::MAX,
+            ..Self::new(&self.span, self.source)
+        };
+        let next = StoredMessage {
+            sequence: message.sequence.next(),
+            ..*message
+        };
+        let mut room = MAX_DEVICE_SENSORS;
+        rebuilt.complete(&next, measurement, end.min(since), &mut room)?;
+        Ok(rebuilt)
+    }
+
     pub(super) fn forget_silent_sensors(&mut self, now: Timestamp) {
         let lifetime = self.reach() + SILENT_LIFETIME;
         self.devices.retain(|_, device| {

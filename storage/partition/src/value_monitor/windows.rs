@@ -3,6 +3,8 @@
 //! They live only in memory. A new leader, or a new window, is filled from the events before the cursor.
 
 use std::cell::LazyCell;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -172,7 +174,11 @@ impl Windows {
                 }
             }
             for valid in simultaneous {
-                states.extend(self.states(key, message.device, valid, false));
+                let others = self.all.iter().filter(|it| it.source != valid.source);
+                for window in others.filter(|it| it.read_at.contains(&valid.source)) {
+                    let summary = self.summary(window, message, valid);
+                    states.push(valid.state(&sources, window, summary));
+                }
             }
         }
         if let Some(Err(error)) = LazyCell::get(&repeats) {
@@ -182,17 +188,34 @@ impl Windows {
     }
 
     /// Returns the present windows for the readings of a stored message. Only a sensor's newest reading can be judged.
+    ///
+    /// A window that begins before it was filled is rebuilt. `rebuilt` keeps that for the device's earlier messages.
     pub(super) fn current(
         &self,
-        key: &[u8],
-        device: Device,
+        message: &StoredMessage<'_>,
         reading: &Reading<'_>,
-    ) -> Vec<WindowState> {
-        let readings = valid_readings(&self.sources, reading);
-        let states = readings
-            .iter()
-            .flat_map(|it| self.states(key, device, it, true));
-        states.collect()
+        rebuilt: &mut BTreeMap<usize, Window>,
+    ) -> Result<Vec<WindowState>, PartitionError> {
+        let key = identity::device_part(message.record.identity_key());
+        let mut states = Vec::new();
+        for valid in valid_readings(&self.sources, reading) {
+            let read = self.all.iter().enumerate();
+            for (index, mut window) in read.filter(|(_, it)| it.read_at.contains(&valid.source)) {
+                let time = valid.reading.time;
+                if window.is_partial(key, time) && valid.sensor_in(window, message).is_some() {
+                    let measurement = &self.sources[window.source];
+                    window = match rebuilt.entry(index) {
+                        Entry::Occupied(entry) => entry.into_mut(),
+                        Entry::Vacant(entry) => {
+                            entry.insert(window.rebuild(message, measurement, time)?)
+                        }
+                    };
+                }
+                let summary = self.summary(window, message, &valid);
+                states.push(valid.state(&self.sources, window, summary));
+            }
+        }
+        Ok(states)
     }
 
     /// Returns a window that should combine readings, and has only one for most sensors.
@@ -203,34 +226,21 @@ impl Windows {
         })
     }
 
-    /// Returns the windows of other measurements as of a reading, and those of its own if `with_own` is set.
-    fn states(
+    /// Returns a window as of a reading.
+    fn summary(
         &self,
-        key: &[u8],
-        device: Device,
+        window: &Window,
+        message: &StoredMessage<'_>,
         valid: &Valid<'_>,
-        with_own: bool,
-    ) -> impl Iterator<Item = WindowState> {
-        let SensorReading { sensor, time, .. } = valid.reading;
-        let read = self.all.iter().filter(move |it| {
-            it.read_at.contains(&valid.source) && (with_own || it.source != valid.source)
-        });
-        read.map(move |window| {
-            let find = |name: &str| window.sensor(key, device, name);
-            let is_own = window.source == valid.source;
-            let found = if is_own {
-                find(sensor).filter(|it| it.newest() <= *time)
-            } else {
-                find(sensor).or_else(|| find(""))
-            };
-            let summary = match found {
-                Some(found) => Ok(found.summary(window.span.length, *time)),
-                None if is_own || window.is_partial(key, *time) => Err(Unjudged::Repeated),
-                None if self.room == 0 => Err(Unjudged::NoRoom),
-                None => Ok(WindowSummary::default()),
-            };
-            valid.state(&self.sources, window, summary)
-        })
+    ) -> Result<WindowSummary, Unjudged> {
+        let key = identity::device_part(message.record.identity_key());
+        match valid.sensor_in(window, message) {
+            _ if window.is_partial(key, valid.reading.time) => Err(Unjudged::Repeated),
+            Some(found) => Ok(found.summary(window.span.length, valid.reading.time)),
+            None if window.source == valid.source => Err(Unjudged::Repeated),
+            None if self.room == 0 => Err(Unjudged::NoRoom),
+            None => Ok(WindowSummary::default()),
+        }
     }
 
     fn sweep(&mut self, now: Timestamp) {
@@ -250,6 +260,21 @@ impl Windows {
 impl Valid<'_> {
     fn series(&self) -> Series {
         (self.reading.sensor.clone(), Some(self.source as u32))
+    }
+
+    /// Returns the sensor by which this reading is judged. In its own measurement, the reading must be the newest.
+    fn sensor_in<'w>(
+        &self,
+        window: &'w Window,
+        message: &StoredMessage<'_>,
+    ) -> Option<&'w SensorWindow> {
+        let key = identity::device_part(message.record.identity_key());
+        let find = |name: &str| window.sensor(key, message.device, name);
+        if window.source == self.source {
+            find(&self.reading.sensor).filter(|it| it.newest() == self.reading.time)
+        } else {
+            find(&self.reading.sensor).or_else(|| find(""))
+        }
     }
 
     fn state(

@@ -139,6 +139,28 @@ fn a_changed_limit_keeps_the_window_and_the_alarm_that_still_meets_it() {
 }
 
 #[test]
+fn the_last_reading_of_a_quiet_device_is_judged_with_its_whole_window() {
+    for (limit, expected) in [(60, &[][..]), (40, &[json!(50)])] {
+        let mut leader = leader_with("measurement('t') > 999");
+        for (value, pause) in [(0.0, 25), (100.0, 228)] {
+            leader.send_body("a", &reading(&leader, value, 0).to_string());
+            leader.wait(pause);
+        }
+        leader.save(&spec(&format!("avg('t', '1m') > {limit}"), 0, ""));
+        leader.run();
+        let survey = leader.windows.survey();
+        while survey.step().unwrap() {}
+        survey
+            .raise_existing(leader.rules.by_name["r"].etag())
+            .unwrap();
+        leader.run();
+        let averages = leader.events().into_iter();
+        let averages = averages.map(|it| it["values"]["avg('t', '1m')"].clone());
+        assert_eq!(Vec::from_iter(averages), expected);
+    }
+}
+
+#[test]
 fn a_timer_survives_the_other_group_and_ends_with_its_rule() {
     let mut leader = leader_with(WARM);
     leader.save(&spec(WARM, 600, ""));
