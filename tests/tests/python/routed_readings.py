@@ -154,6 +154,13 @@ class RoutedReadings(unittest.TestCase):
         self.send("ahead", as_json(ahead[:3]), as_json(ahead))
         self.assert_stored("ahead", ahead)
 
+    def test_the_readings_of_a_clock_that_is_not_set_all_survive(self):
+        for device, at in (("unset-32-bits", 0xFFFFFFFF), ("unset-text", "9999-12-31T23:59:59Z")):
+            self.send(device, *(as_json([(at, value)]) for value in (1, 2, 2)))
+            for stored in (self.rows(device), self.points(device)):
+                self.assertEqual([value for _, value in stored], [1, 2, 2])
+                self.assertLess(max(at for at, _ in stored), time.time() + 1)
+
     def test_postgresql_keeps_the_first_value_of_a_time_and_influxdb_the_last(self):
         self.send("corrected", as_json([(MIDNIGHT, 1)]), as_json([(MIDNIGHT, 2)]))
         self.assertEqual((self.rows("corrected"), self.points("corrected")), ([(MIDNIGHT, 1)], [(MIDNIGHT, 2)]))

@@ -1,6 +1,7 @@
 //! Decides the time of a reading. `docs/reference/measurements.md` has the rules.
 
 use std::borrow::Cow;
+use std::ops::Range;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
@@ -8,8 +9,9 @@ use serde_json::Value;
 
 use crate::time::{Timestamp, Zone};
 
-/// A sensor whose time is before 2001 has not set its clock.
-const MIN_SENSOR_TIME: Timestamp = Timestamp::from_secs(978_307_200);
+/// The years 2001 to 2099. A sensor with another time, such as 0 or 0xFFFFFFFF, has not set its clock.
+const SENSOR_TIMES: Range<Timestamp> =
+    Timestamp::from_secs(978_307_200)..Timestamp::from_secs(4_102_444_800);
 /// A longer time is not examined, because every reading of a message may refer to it.
 const MAX_TIME_BYTES: usize = 128;
 /// A smaller lead of a sensor's clock is neither corrected nor reported.
@@ -26,7 +28,7 @@ pub enum Clock {
     Arrival,
     /// The arrival, because the message lacks the time.
     Missing,
-    /// The arrival, because the value is not a time, or is before 2001.
+    /// The arrival, because the value is not a time from 2001 to 2099.
     Unusable,
     /// Some seconds before the arrival.
     Relative,
@@ -74,7 +76,7 @@ impl OwnTime {
             Some(number) => from_unix(number).map(|time| Self::new(Clock::Own, time)),
             None => text.and_then(|text| Self::from_iso(text, zone, arrived_at)),
         };
-        let usable = found.filter(|it| it.time >= MIN_SENSOR_TIME);
+        let usable = found.filter(|it| SENSOR_TIMES.contains(&it.time));
         usable.unwrap_or(Self::new(Clock::Unusable, arrived_at))
     }
 
