@@ -399,7 +399,7 @@ impl ValueConditions {
         self.judge(reading, twin, &mut |item, verdict| {
             let is_found =
                 |it: &&Input| it.measurement().is_some() || it.value(item, twin).is_some();
-            let inputs = self.inputs().filter(|it| it.any_measurement().is_some());
+            let inputs = self.inputs().filter(|_| self.measurement.is_some());
             measured.extend(inputs.filter(is_found).map(|it| &it.name));
             let is_true = verdict.true_branches != 0;
             is_evaluated |= is_true || verdict.false_branches != 0;

@@ -37,10 +37,6 @@ pub(super) fn describe(
         warnings.extend(rule.range_warnings(&measurement));
     }
     if let Some((run, findings)) = dry_run {
-        let mut run = run.clone();
-        // The name of a sensor belongs to a reading, so no message has it.
-        let is_sensor = |name: &str| name.eq_ignore_ascii_case("$sensor") && rule.reads_sensor();
-        run.inputs.retain(|name, _| !is_sensor(name));
         warnings.extend(run.warnings());
         warnings.extend(findings.warnings.values().cloned());
     }
