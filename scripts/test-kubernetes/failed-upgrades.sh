@@ -21,6 +21,8 @@ refuse_bad_upgrades() {
   eventually prints 'ErrImagePull|ImagePullBackOff' kubectl describe pod --selector job-name=roost-check >/dev/null
   signal STOP 0
   refuses_list 'roost-0 is not ready' upgrade --set podAnnotations.a=b
+  refuses_list 'roost-0 is not ready' helm rollback roost 1
+  helm rollback roost "$(deployed_revision)"
   signal CONT 0
   assert_members '1:0 2:1 3:2'
   prints "^$before\$" containers

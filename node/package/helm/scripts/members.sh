@@ -1,15 +1,14 @@
 #!/bin/bash
 # Compares the cluster's members with a list that has the node id of each pod.
 #
-#   members.sh check REVISION CHECKSUM ID...      before an upgrade or a rollback: fails if it would harm the cluster
-#   members.sh apply REVISION CHECKSUM ID...      joins the listed nodes, and then removes the others
+#   members.sh check CHECKSUM ID...      before an upgrade or a rollback: fails if it would harm the cluster
+#   members.sh apply CHECKSUM ID...      joins the listed nodes, and then removes the others
 #
-# The files revision, checksum and nodes in /etc/roost describe the installed release. The other files are the new ones.
+# The files checksum and nodes in /etc/roost describe the installed release. The other files are the new ones.
 set -euo pipefail
 action=$1
-revision=$2
-checksum=$3 # of the values that restart the pods
-ids=("${@:4}")
+checksum=$2 # of the values that restart the pods
+ids=("${@:3}")
 declare -A ordinals states # of the members, by id
 
 cluster() {
@@ -58,10 +57,6 @@ restarts_pods() {
   [ "$(</etc/roost/checksum)" != "$checksum" ]
 }
 
-is_rollback() {
-  [ -f /etc/roost/revision ] && [ "$revision" -lt "$(</etc/roost/revision)" ]
-}
-
 # This runs in the new image, so it is also refused if that cannot be pulled.
 check_configuration() {
   local id
@@ -81,7 +76,8 @@ check_order() {
     if ! timeout 5 roost-ready "$RELEASE-$ordinal.$DOMAIN:9600" >/dev/null; then
       unready=$RELEASE-$ordinal
     elif [ -n "$unready" ]; then
-      refuse "pod $unready is not ready, so restarting $RELEASE-$ordinal could cost the quorum (--no-hooks skips the check)"
+      refuse "pod $unready is not ready, so restarting $RELEASE-$ordinal could cost the quorum." \
+        "If this change repairs it, add --no-hooks, and delete that pod right afterwards"
     fi
   done
 }
@@ -110,9 +106,7 @@ check() {
   [ -f /etc/roost/nodes ] || return 0
   check_configuration
   is_installed_list || check_list
-  if restarts_pods && ! is_rollback; then
-    check_order
-  fi
+  ! restarts_pods || check_order
 }
 
 # The Job of a failed upgrade can outlive the next one, so it acts only while its list is the installed one.

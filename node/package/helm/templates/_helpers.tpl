@@ -71,7 +71,6 @@ volumes:
               - { key: nodes, path: nodes }
               {{- if $optional }}
               - { key: checksum, path: checksum }
-              - { key: revision, path: revision }
               {{- end }}
         - secret:
             name: {{ .Values.firstStartSecret | default (print .Release.Name "-first-start") }}
@@ -146,7 +145,7 @@ spec:
   containers:
     - name: members
       command: [bash, -c, {{ $.Files.Get "scripts/members.sh" | quote }}, members.sh]
-      args: {{ concat (list (last .) $.Release.Revision (include "roost.checksum" $)) $.Values.nodes | toStrings | toJson }}
+      args: {{ concat (list (last .) (include "roost.checksum" $)) $.Values.nodes | toStrings | toJson }}
       resources: {{ $resources }}
       {{- include "roost.container" $ | nindent 6 }}
         {{- if $.Values.tlsSecret }}

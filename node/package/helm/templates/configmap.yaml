@@ -6,7 +6,6 @@ metadata:
 data:
   checksum: {{ include "roost.checksum" . | quote }}
   nodes: "{{ join " " .Values.nodes }}\n"
-  revision: {{ .Release.Revision | quote }}
   {{- /* Pods of chart 0.1 read these files from here, and need them to stop or restart during the upgrade. */}}
   {{- $installed := (lookup "v1" "ConfigMap" .Release.Namespace .Release.Name).data | default dict }}
   {{- with pick $installed "node.toml" "node.sh" "before-stop.sh" }}{{ toYaml . | nindent 2 }}{{ end }}

@@ -19,7 +19,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ print .Release.Name "-members" | trunc 54 | trimSuffix "-" }}-{{ $template | sha256sum | trunc 8 }}
+  name: {{ print .Release.Name "-members" | trunc 54 | trimSuffix "-" }}-{{ print $template .Release.Revision | sha256sum | trunc 8 }}
   labels: {{- include "roost.labels" . | nindent 4 }}
 spec:
   activeDeadlineSeconds: 3600
