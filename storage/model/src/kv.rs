@@ -100,6 +100,8 @@ pub enum Keyspace {
     PastTwin,
     /// The keys of past twins, by sequence number.
     PastTwinIndex,
+    /// The devices that were deleted long after their last message, by sequence number.
+    DeletedDevice,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
@@ -165,6 +167,7 @@ impl Keyspace {
                     | Self::Routes
                     | Self::PastTwin
                     | Self::PastTwinIndex
+                    | Self::DeletedDevice
             )
     }
 }
@@ -197,7 +200,8 @@ impl Key {
         // Only a Kafka group's id can contain either separator.
         let mut parts = text.split(['\0', '/']);
         let name = match self.keyspace {
-            Keyspace::EnrollmentVersion
+            Keyspace::DeletedDevice
+            | Keyspace::EnrollmentVersion
             | Keyspace::Partition
             | Keyspace::PastAlarm
             | Keyspace::PastAlarmIndex

@@ -110,6 +110,7 @@ impl Keyspace {
             Self::PastAlarmIndex => (SMALL_ROW, None, Quota::IndexOf(Self::PastAlarm)),
             // Deleted with the events to which they apply, if not sooner.
             Self::Routes | Self::PastTwin => (LARGE_ROW, None, Quota::Setting("retention.age")),
+            Self::DeletedDevice => (SMALL_ROW, Some(Registry), Quota::Setting("retention.age")),
             Self::PastTwinIndex => (SMALL_ROW, None, Quota::IndexOf(Self::PastTwin)),
             Self::Audit => (LOG_ENTRY, None, Quota::Fixed),
             Self::Intermediates => (2 * MAX_CHAIN_BYTES, Some(Connect), identities),

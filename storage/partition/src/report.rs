@@ -17,6 +17,7 @@ use roost_model::{
 use crate::error::PartitionError;
 use crate::query::TwinRow;
 use crate::reader::Reader;
+use crate::table::entry::DeletedDevice;
 use crate::table::gaps::Gaps;
 use crate::table::identity::{self, Creation};
 
@@ -53,6 +54,8 @@ pub struct ReportRun {
     silent: Vec<DeviceId>,
     /// Where the registry may have more of those.
     registry_cursor: Option<Vec<u8>>,
+    /// The key of the last deleted device that was examined.
+    deleted_cursor: Option<Vec<u8>>,
     readings: usize,
     report: Report,
 }
@@ -98,6 +101,7 @@ impl ReportRun {
             senders: BTreeMap::new(),
             silent: query.devices.clone(),
             registry_cursor: query.devices.is_empty().then(Vec::new),
+            deleted_cursor: Some(Vec::new()),
             readings: 0,
             report: Report::default(),
             query,
@@ -130,7 +134,9 @@ impl ReportRun {
             return Ok(None);
         }
         self.remaining = SequenceNumber(u64::MAX)..SequenceNumber(u64::MAX);
-        if self.query.has_increase && self.find_silent_counters()? {
+        if self.query.has_increase
+            && (self.find_silent_counters()? || self.find_deleted_counters()?)
+        {
             return Ok(None);
         }
         for _ in 0..STEP_SENSORS {
@@ -260,10 +266,42 @@ impl ReportRun {
         Ok(())
     }
 
+    /// Does the same for some deleted devices whose last message precedes the scan. Returns `false` if there are no more.
+    fn find_deleted_counters(&mut self) -> Result<bool, PartitionError> {
+        let Some(after) = self.deleted_cursor.take() else {
+            return Ok(false);
+        };
+        let count = self.reader.recent_depth().min(SILENT_MESSAGES) as usize;
+        for (key, DeletedDevice { id, silence }) in
+            self.reader.deleted_devices(&after, STEP_SENSORS)?
+        {
+            self.deleted_cursor = Some(key);
+            let is_missed =
+                silence.start < self.needed.start && self.query.times.start < silence.end;
+            if !is_missed || !self.is_named(&id) {
+                continue;
+            }
+            for (at, record) in self.reader.messages_before(&id, self.needed.start, count)? {
+                let found = self
+                    .messages
+                    .read(&record, at)
+                    .measure(&self.query.measurement)
+                    .unwrap_or_default();
+                let device = (|| id.to_string(), silence.end);
+                self.report.note_deleted(&self.query, device, &found);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns whether the query names this device, or none.
+    fn is_named(&self, device: &DeviceId) -> bool {
+        self.query.devices.is_empty() || self.query.devices.binary_search(device).is_ok()
+    }
+
     fn look_up(&self, device: DeviceId) -> Result<Sender, PartitionError> {
-        let named = &self.query.devices;
         let has_moved = partition_of(&device, self.partitions) != self.reader.partition();
-        if has_moved || !named.is_empty() && named.binary_search(&device).is_err() {
+        if has_moved || !self.is_named(&device) {
             return Ok(Sender::Unselected);
         }
         let mut found = self

@@ -78,6 +78,8 @@ pub(crate) struct ApplyRules {
     pub(crate) times_alarm_events: bool,
     /// A past alarm on silence has the time of the message before the silence, rather than of the one that ended it.
     pub(crate) keeps_start_of_silence: bool,
+    /// A device that is deleted long after its last message is remembered as long as its events.
+    pub(crate) records_deleted_devices: bool,
 }
 
 impl ApplyRules {
@@ -127,6 +129,7 @@ impl ApplyRules {
             follows_clock: since_0_8,
             times_alarm_events: since_0_8,
             keeps_start_of_silence: since_0_8,
+            records_deleted_devices: since_0_8,
         }
     }
 }

@@ -141,6 +141,7 @@ impl Context<'_> {
         }
         self.reparent(device, &record.parent_scopes, &[])?;
         self.delete_entry(&MoveLock::key(device));
+        self.record_deleted_device(record)?;
         self.delete_entry(&entry::key_of_device(Keyspace::LastMessage, device));
         self.delete_entry(&Key::of_intermediates(device));
         // A device keeps a login, with or without a profile, once it has had one.

@@ -165,6 +165,7 @@ impl Context<'_> {
         let marks = (mark::suffix(begin), mark::suffix(end.next()));
         self.tx.delete_range_unread(PARTITION, &marks.0, &marks.1);
         self.trim_windows(end)?;
+        self.trim_deleted_devices(end)?;
         self.row.begin = end;
         Ok(())
     }

@@ -3,11 +3,13 @@
 //! A session has that time in memory, so a message costs no write. It is saved for the device when the session ends.
 
 use roost_model::kv::{Key, Keyspace};
-use roost_model::{DeviceId, EdgeScope, Identity, Timestamp};
+use roost_model::telemetry::ReadingQuery;
+use roost_model::{DeviceId, EdgeScope, Identity, IdentityRecord, SequenceNumber, Timestamp};
 
 use super::Context;
 use crate::error::PartitionError;
 use crate::session::SessionState;
+use crate::table::entry::DeletedDevice;
 use crate::table::{IDENTITY, PARTITION, entry, identity};
 
 impl Context<'_> {
@@ -77,6 +79,44 @@ impl Context<'_> {
         let (from, to) = (entry::suffix(&alarms), entry::end_of_prefix(&alarms));
         if !self.tx.collect(PARTITION, &from, &to)?.is_empty() {
             self.record_change(&gateway);
+        }
+        Ok(())
+    }
+
+    /// Remembers a device that is being deleted, if a report could miss that it has been silent.
+    pub(crate) fn record_deleted_device(
+        &mut self,
+        record: &IdentityRecord,
+    ) -> Result<(), PartitionError> {
+        if !self.rules.records_deleted_devices {
+            return Ok(());
+        }
+        let id = record.identity.device.clone();
+        let end = match record.is_enabled() {
+            true => self.at,
+            false => record.status_updated_at,
+        };
+        let start = self.last_message_at(&id)?;
+        if !start.is_never() && end.since(start) > ReadingQuery::MIN_MARGIN {
+            let (key, silence) = (DeletedDevice::key(self.row.next, id.as_str()), start..end);
+            self.put_entry(&key, &DeletedDevice { id, silence });
+        }
+        Ok(())
+    }
+
+    /// Forgets the deleted devices whose events all precede `end`.
+    pub(super) fn trim_deleted_devices(
+        &mut self,
+        end: SequenceNumber,
+    ) -> Result<(), PartitionError> {
+        let [from, to] = [SequenceNumber::FIRST, end.next()]
+            .map(|next| entry::suffix(&DeletedDevice::key(next, "")));
+        let rows: Vec<_> = self
+            .tx
+            .rows(PARTITION, &from, &to)
+            .collect::<Result<_, _>>()?;
+        for (suffix, _) in rows {
+            self.tx.delete(PARTITION, &suffix);
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use super::Reader;
 use crate::error::PartitionError;
 use crate::history;
 use crate::table::PARTITION;
-use crate::table::entry::{self, ChildIndex, RefusedRecords};
+use crate::table::entry::{self, ChildIndex, DeletedDevice, RefusedRecords};
 use crate::table::gaps::Gaps;
 use crate::table::window::Window;
 
@@ -118,6 +118,25 @@ impl Reader {
         let sessions = self.shared.sessions.read();
         let saved = self.internal_entry(&entry::key_of_device(Keyspace::LastMessage, device))?;
         Ok(sessions.last_message_at(device.as_str().as_bytes(), saved))
+    }
+
+    /// Returns a page of the remembered deleted devices, each with the key bytes at which the next page starts.
+    pub(crate) fn deleted_devices(
+        &self,
+        after: &[u8],
+        limit: usize,
+    ) -> Result<Vec<(Vec<u8>, DeletedDevice)>, PartitionError> {
+        let (from, to) = entry::range_after(&Key::new(Keyspace::DeletedDevice, ""), Some(after));
+        self.read(|rows, _| {
+            let page = rows.scan(PARTITION, &from, &to).take(limit).map(|row| {
+                let (suffix, value) = row?;
+                Ok((
+                    entry::key_bytes(&suffix).to_vec(),
+                    entry::decode_internal(&value)?,
+                ))
+            });
+            page.collect()
+        })
     }
 
     /// Returns the retained-message limits, or `None` if the defaults apply.

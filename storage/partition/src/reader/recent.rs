@@ -54,21 +54,26 @@ impl Reader {
         device: &DeviceId,
         count: usize,
     ) -> Result<Vec<(Timestamp, Record)>, PartitionError> {
+        self.messages_before(device, self.end_of_messages(device)?, count)
+    }
+
+    /// Like [`Self::recent_messages`], for the messages before a time. The device may have been deleted.
+    pub(crate) fn messages_before(
+        &self,
+        device: &DeviceId,
+        end: Timestamp,
+        count: usize,
+    ) -> Result<Vec<(Timestamp, Record)>, PartitionError> {
         let (mut messages, mut bytes) = (Vec::new(), 0);
-        self.search_messages(
-            device,
-            Timestamp::MAX,
-            count as u64,
-            &mut |_, at, record| {
-                messages.push((at, record.clone()));
-                bytes += decoded_size(record);
-                if messages.len() < count && bytes < SAMPLE_BYTES {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                }
-            },
-        )?;
+        self.search_before(device, end, count as u64, &mut |_, at, record| {
+            messages.push((at, record.clone()));
+            bytes += decoded_size(record);
+            if messages.len() < count && bytes < SAMPLE_BYTES {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        })?;
         Ok(messages)
     }
 
@@ -158,13 +163,31 @@ impl Reader {
         expected: u64,
         visit: &mut dyn FnMut(SequenceNumber, Timestamp, &Record) -> ControlFlow<()>,
     ) -> Result<(), PartitionError> {
+        let end = Timestamp(until.0.saturating_add(1)).min(self.end_of_messages(device)?);
+        self.search_before(device, end, expected, visit)
+    }
+
+    /// Returns a time that follows all of a device's messages, or [`Timestamp::NEVER`] if it has sent none.
+    fn end_of_messages(&self, device: &DeviceId) -> Result<Timestamp, PartitionError> {
         let last = self.last_message_at(device)?;
         if last.is_never() {
+            return Ok(last);
+        }
+        Ok(last.saturating_add(LAST_MESSAGE_MARGIN))
+    }
+
+    fn search_before(
+        &self,
+        device: &DeviceId,
+        end: Timestamp,
+        expected: u64,
+        visit: &mut dyn FnMut(SequenceNumber, Timestamp, &Record) -> ControlFlow<()>,
+    ) -> Result<(), PartitionError> {
+        if end.is_never() {
             return Ok(());
         }
         let mut query = self.message_query(vec![device.clone()], self.bounds().next);
-        query.times.end =
-            Timestamp(until.0.saturating_add(1)).min(last.saturating_add(LAST_MESSAGE_MARGIN));
+        query.times.end = end;
         let (budget, mut found, mut searched) = (HistorySettings::default(), 0, 0);
         let mut flow = ControlFlow::Continue(());
         while flow.is_continue() && !query.sequences.is_empty() && searched < expected.max(found) {

@@ -109,7 +109,7 @@ fn of_entry(suffix: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionE
             Owner::Source
         }
         Keyspace::Routes | Keyspace::PastTwin | Keyspace::PastTwinIndex => Owner::Source,
-        Keyspace::EnrollmentVersion => Owner::Source,
+        Keyspace::DeletedDevice | Keyspace::EnrollmentVersion => Owner::Source,
         Keyspace::PublishRules => Owner::All,
         Keyspace::ProfileUse => Owner::Rebuilt,
         Keyspace::Retained => Owner::Partition(partition_of(

@@ -27,6 +27,9 @@
 //! | `PastAlarmIndex` | device, 0, rule | positions, the oldest first |
 //! | `PendingModule` | identity key | the [`ETag`] of the module, or of its device, when it was created or restored |
 //! | `Routes`, `PastTwin`, `PastTwinIndex` | see [`routes`](super::routes) | |
+//! | `DeletedDevice` | next event u64 BE, device | [`DeletedDevice`] |
+
+use std::ops::Range;
 
 use bincode::{Decode, Encode};
 use roost_model::alarm::PastAlarm;
@@ -36,7 +39,9 @@ use roost_model::kafka::Commits;
 use roost_model::kv::{Entry, ForkPoint, Key, Keyspace};
 use roost_model::plain::{Login, PublishRules, Retained, RetainedLimits};
 use roost_model::routing::Routes;
-use roost_model::{ConnectionEpoch, DeviceId, ETag, Identity, Timestamp, codec, identity_key};
+use roost_model::{
+    ConnectionEpoch, DeviceId, ETag, Identity, SequenceNumber, Timestamp, codec, identity_key,
+};
 
 use super::PARTITION;
 use super::alarm::{self, AlarmCursor, HistoryHead};
@@ -66,6 +71,23 @@ pub(crate) struct RefusedRecords {
     pub(crate) epoch: ConnectionEpoch,
     pub(crate) first: u64,
     pub(crate) last: u64,
+}
+
+/// A device that was silent while it was in service, and was then deleted. A report cannot tell that from the events near
+/// its range. The entry is deleted with the device's events.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct DeletedDevice {
+    pub(crate) id: DeviceId,
+    /// From its last message until it was disabled or deleted.
+    pub(crate) silence: Range<Timestamp>,
+}
+
+impl DeletedDevice {
+    /// Returns the key of a device that was deleted before the event `next`. An empty `device` gives their prefix.
+    pub(crate) fn key(next: SequenceNumber, device: &str) -> Key {
+        let bytes = [&next.get().to_be_bytes(), device.as_bytes()].concat();
+        Key::new(Keyspace::DeletedDevice, bytes)
+    }
 }
 
 pub(crate) fn retained_limits_key() -> Key {
@@ -194,6 +216,7 @@ pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
         Keyspace::Partition | Keyspace::RetainedUsage => {
             decode_internal::<RetainedLimits>(row).map(drop)
         }
+        Keyspace::DeletedDevice => decode_internal::<DeletedDevice>(row).map(drop),
         Keyspace::History => decode_internal::<Vec<Connection>>(row).map(drop),
         Keyspace::LastMessage => decode_internal::<Timestamp>(row).map(drop),
         Keyspace::Alarm | Keyspace::PendingAlarm => alarm::decode(&decode(key, row)?).map(drop),

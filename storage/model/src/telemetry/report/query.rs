@@ -12,8 +12,6 @@ use crate::telemetry::{FleetQuery, MAX_SKEW, Measurement};
 use crate::time::Timestamp;
 
 const MAX_KEYS: usize = 4;
-/// The neighbours of a counter's readings are sought at least this far beyond the range.
-const MIN_MARGIN: Duration = Duration::from_secs(24 * 3600);
 
 /// A request for a [`Report`](super::Report).
 #[derive(Debug, Clone, Default, Encode, Decode)]
@@ -41,6 +39,9 @@ pub enum GroupKey {
 }
 
 impl ReadingQuery {
+    /// The neighbours of a counter's readings are sought at least this far beyond the range.
+    pub const MIN_MARGIN: Duration = Duration::from_hours(24);
+
     /// Checks the query, and compiles its condition if it has one.
     ///
     /// # Errors
@@ -69,9 +70,8 @@ impl ReadingQuery {
             return start..end;
         }
         let margin = |time| {
-            self.steps
-                .at(time)
-                .map_or(MIN_MARGIN, |it| it.end.since(it.start).max(MIN_MARGIN))
+            let step = self.steps.at(time).unwrap_or_default();
+            step.end.since(step.start).max(Self::MIN_MARGIN)
         };
         // A neighbour may lie exactly at the end of the margin.
         let after = margin(end) + Duration::from_millis(1);
