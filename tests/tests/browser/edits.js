@@ -2,15 +2,15 @@
 "use strict";
 
 const assert = require("node:assert/strict");
-const { after, before, test } = require("node:test");
-const { launch, openTab } = require("./browser");
-const { Hub } = require("./hub");
+const { test } = require("node:test");
+const { setUp } = require("./setup");
 
 /**
  * @typedef {import("playwright-core").Locator} Locator
+ * @typedef {import("./hub").Hub} Hub
  * @typedef {object} Scene
  * @property {Hub} hub
- * @property {Awaited<ReturnType<typeof openTab>>} tab
+ * @property {Awaited<ReturnType<typeof import("./browser").openTab>>} tab
  * @property {Locator} dialog
  * @property {import("node:test").TestContext} context
  * @property {(name: string) => Locator} region
@@ -19,12 +19,11 @@ const { Hub } = require("./hub");
  * @typedef {Record<string, (scene: Scene) => Promise<void>>} Stories
  */
 
-const [binary, folder] = process.argv.slice(2);
 const HOST = "127.0.84.121";
 /** The last story freezes nodes. */
 const GROUPS = ["./selections", "./conflicts", "./refusals", "./downloads", "./statements"];
 
-let hub, browser, tab;
+let hub, tab;
 
 const region = (name) => tab.getByRole("region", { name, exact: true });
 
@@ -43,20 +42,8 @@ async function sender(id, bodies) {
   return client;
 }
 
-before(async () => {
-  hub = await Hub.start(binary, folder, HOST);
-  browser = await launch();
-  // This zone has daylight saving time.
-  tab = await openTab(browser, { timezoneId: "America/New_York" });
-  tab.on("dialog", (question) => question.accept());
-  await tab.goto(hub.printed.match(/http:\S+#sr=\S+/)[0]);
-  await tab.getByRole("heading", { name: "Overview" }).waitFor();
-});
-
-after(async () => {
-  await browser?.close();
-  await hub?.stop();
-});
+// This zone has daylight saving time.
+setUp(HOST, (started) => ({ hub, tab } = started), { timezoneId: "America/New_York" });
 
 async function deleteRulesAndMeasurements() {
   for (const route of ["/alarms/rules", "/measurements"]) {

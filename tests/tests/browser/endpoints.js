@@ -2,30 +2,20 @@
 "use strict";
 
 const assert = require("node:assert/strict");
-const { after, before, test } = require("node:test");
-const { launch, openTab } = require("./browser");
+const { test } = require("node:test");
 const { fill, submit } = require("./dialog");
 const { SERVERS } = require("./endpoint_servers");
-const { Hub, until } = require("./hub");
+const { until } = require("./hub");
+const { setUp } = require("./setup");
 
-const [binary, folder] = process.argv.slice(2);
 const HOST = "127.0.84.141";
 
-let hub, browser, tab;
+let hub, tab;
 
-before(async () => {
-  hub = await Hub.start(binary, folder, HOST);
+setUp(HOST, async (started) => {
+  ({ hub, tab } = started);
   await hub.call("PUT", "/alarms/rules/too-warm", { raiseWhen: "$body.temperature > 8" });
-  browser = await launch();
-  tab = await openTab(browser);
-  tab.on("dialog", (question) => question.accept());
-  await tab.goto(hub.printed.match(/http:\S+#sr=\S+/)[0]);
   await tab.getByRole("link", { name: "Routes", exact: true }).click();
-});
-
-after(async () => {
-  await browser?.close();
-  await hub?.stop();
 });
 
 async function createEndpoint(kind, name, settings) {
