@@ -137,7 +137,7 @@ module.exports = {
     const client = await sender("probe", [{ probe: 21 }, { probe: -127 }, { probe: 850 }]);
     await open("devices/probe/telemetry");
     const mark = tab.locator(".stat .warn").filter({ hasText: "A newer reading" });
-    assert.match(await mark.textContent(), /^A newer reading, at \d.*, .*(range|above|valid)/);
+    assert.match((await mark.getAttribute("title")) ?? "", /^At \d.*, heat .*(range|above|valid)/);
     await client.send({ probe: 22 });
     await mark.waitFor({ state: "detached" });
   },

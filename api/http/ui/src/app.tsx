@@ -1,6 +1,7 @@
 // The frame around every page: menu, search, and the state of the connection.
 import type { VNode } from "preact";
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { customerNames, isCustomer } from "./core/customers";
 import { refusals } from "./core/http";
 import { place } from "./core/location";
 import { health, problemTone, useHealthPolling } from "./core/problems";
@@ -8,7 +9,7 @@ import { isSignedIn, may, refreshSession, type Session, session, signInProblem, 
 import { createPreference } from "./core/store";
 import { useVitalsPolling, vitals } from "./core/vitals";
 import { showManual } from "./manual";
-import { type Entry, PAGES } from "./navigation";
+import { type Entry, PAGES, pageNamed } from "./navigation";
 import { SignIn } from "./pages/sign-in";
 import { Button } from "./parts/controls";
 import { Icon } from "./parts/icon";
@@ -93,7 +94,8 @@ function Shell({ hub }: Session): VNode {
   const [isMenuOpen, setMenuOpen] = useState(false);
   const main = useRef<HTMLElement>(null);
   const offered = PAGES.filter((entry) => entry[4]());
-  const current = segments[0] ? PAGES.find(([, name]) => name === segments[0]) : (offered[0] ?? PAGES[0]);
+  const current = pageNamed(segments[0]);
+  const customers = isCustomer() && customerNames().join(", ");
   const key = segments.slice(0, 2).join("/");
   useVitalsPolling(may("read-devices") && hub?.name);
   useLayoutEffect(() => {
@@ -122,9 +124,15 @@ function Shell({ hub }: Session): VNode {
         {hub && <GlobalSearch />}
         <span class="grow" />
         {hub && may("read-devices") && <Health hub={hub.name} isShown={current !== PAGES[0]} />}
-        <Button look="plain" label="Manual" onClick={showManual}>
-          <Icon name="manual" />
-        </Button>
+        {customers ? (
+          <b class="customers" title={`You see the devices of ${customers}`}>
+            {customers}
+          </b>
+        ) : (
+          <Button look="plain" label="Manual" onClick={showManual}>
+            <Icon name="manual" />
+          </Button>
+        )}
         <Button look="plain minor" label="Keyboard shortcuts" onClick={showShortcuts}>
           <Icon name="keyboard" />
         </Button>

@@ -1,5 +1,6 @@
 // The pages, in the order of the menu, with the actions that each needs.
 import type { ComponentType } from "preact";
+import { isCustomer, mayOwn } from "./core/customers";
 import type { Place } from "./core/location";
 import { isOperator, isOwner, may } from "./core/session";
 import { Access } from "./pages/access";
@@ -38,10 +39,10 @@ const reads = (): boolean => may("read-devices");
 
 export const PAGES: Entry[] = [
   ["", "overview", "Overview", Overview, reads],
-  ["Fleet", "devices", "Devices", Devices, () => reads() || may("read-twins")],
+  ["Fleet", "devices", "Devices", Devices, () => reads() || mayOwn("read-twins")],
   ["Fleet", "fleet", "Fleet values", Fleet, mayReadFleet],
   ["Fleet", "reports", "Reports", Reports, mayReadFleet],
-  ["Fleet", "alarms", "Alarms", Alarms, () => may("read-twins")],
+  ["Fleet", "alarms", "Alarms", Alarms, () => mayOwn("read-twins")],
   ["Fleet", "queries", "Queries", Queries, () => may("read-twins")],
   ["Fleet", "jobs", "Jobs and rollouts", Jobs, () => may("read-jobs")],
   ["Fleet", "configurations", "Configurations", Configurations, () => may("read-configurations")],
@@ -58,3 +59,9 @@ export const PAGES: Entry[] = [
   ["System", "access", "Access", Access, isOwner],
   ["System", "settings", "Settings", Settings, isOwner],
 ];
+
+/** Returns the page with this name. The empty name stands for the page on which the dashboard opens. */
+export function pageNamed(name = ""): Entry | undefined {
+  const wanted = name || (isCustomer() && "fleet");
+  return wanted ? PAGES.find((entry) => entry[1] === wanted) : (PAGES.find((entry) => entry[4]()) ?? PAGES[0]);
+}

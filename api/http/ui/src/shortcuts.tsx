@@ -1,4 +1,6 @@
+import type { VNode } from "preact";
 import { createPreference } from "./core/store";
+import { pageNamed } from "./navigation";
 import { Facts } from "./parts/layout";
 import { dialog, show } from "./parts/overlay";
 
@@ -12,6 +14,15 @@ const JUMPS: Record<string, string | undefined> = {
   c: "cluster",
 };
 
+/** Returns the keys that lead to the offered pages, by the pages' titles. */
+function offeredJumps(): Record<string, VNode> {
+  const jumps = Object.entries(JUMPS).flatMap(([letter, name]) => {
+    const page = pageNamed(name);
+    return page?.[4]() ? [[page[2], <kbd key={letter}>g {letter}</kbd>]] : [];
+  });
+  return Object.fromEntries(jumps);
+}
+
 /** Speech input types single letters by accident, so they can be turned off. */
 const disabled = createPreference("shortcuts-off");
 
@@ -21,8 +32,7 @@ export const showShortcuts = (): void =>
       key="keys"
       facts={{
         Search: <kbd>/</kbd>,
-        "Overview, devices, live": <kbd>g o, g d, g l</kbd>,
-        "Queries, jobs, cluster": <kbd>g q, g j, g c</kbd>,
+        ...offeredJumps(),
         "Next and previous row": <kbd>j, k</kbd>,
         "Open the row": <kbd>Enter</kbd>,
         "Leave a field or dialog": <kbd>Esc</kbd>,

@@ -1,11 +1,11 @@
 // The hub's named measurements, and values as they are displayed.
+import { mayOwn } from "./customers";
 import type { Measurement as Definition, MeasurementSource } from "../schemas";
 import { DEVICE_ID, measurementIn, measurementOperand, windowIn } from "./field-name";
 import { cell, count } from "./format";
 import { api } from "./http";
 import { ExactNumber } from "./json";
 import { type Loaded, useLoad } from "./load";
-import { may } from "./session";
 
 const REFRESH_MS = 15_000;
 
@@ -16,7 +16,7 @@ export type Measurement = Definition & { name: string };
 let definitions: Measurement[] = [];
 
 async function readDefinitions(): Promise<Measurement[]> {
-  definitions = may("read-twins") ? await api<Measurement[]>("/measurements") : [];
+  definitions = mayOwn("read-twins") ? await api<Measurement[]>("/measurements") : [];
   return definitions;
 }
 

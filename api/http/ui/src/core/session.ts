@@ -16,6 +16,8 @@ export interface Session {
     user?: string | null;
     roles?: string[];
     actions?: Action[];
+    /** The actions of limited grants, by customer. */
+    customers?: Record<string, Action[]>;
   } | null;
   isOperator: boolean;
   now: number;
@@ -66,7 +68,7 @@ export const isSignedIn = (state?: Session): boolean => Boolean(state?.hub || st
 export const includesRight = (rights: string, right: Right): boolean =>
   rights.includes(right) || (right === "RegistryRead" && rights.includes("RegistryWrite"));
 
-/** Returns whether the signed-in user or policy has an action. Offer a page or a control only if it does. */
+/** Returns whether the signed-in user or policy has an action in the whole hub. Offer a page or a control only if it does. */
 export const may = (action: Action): boolean => Boolean(session.value?.hub?.actions?.includes(action));
 export const isOwner = (): boolean => may("manage-hub");
 export const isOperator = (): boolean => Boolean(session.value?.isOperator);

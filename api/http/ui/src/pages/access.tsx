@@ -10,7 +10,7 @@ import { soft } from "../parts/values";
 import type { MqttProfile, Policy } from "../schemas";
 import { Certificates } from "./access/certificates";
 import { IssuingAuthorities } from "./access/issuing";
-import { Users } from "./access/users";
+import { scopeOf, Users } from "./access/users";
 
 const REFRESH_MS = 15_000;
 
@@ -36,9 +36,11 @@ export const Access = (): VNode => (
     <Card title="Shared access policies">
       <Table
         label="Policies"
+        stacked
         rows={useApi<Policy[]>("/admin/policies", REFRESH_MS)}
         columns={[
           ["Policy, permissions and roles", describePolicy, "wide"],
+          ["Applies to", scopeOf, "wrap"],
           ["Keys", keysOf, "actions"],
         ]}
       />

@@ -77,7 +77,8 @@ const Rules = ({ rules }: { rules: Loaded<AlarmRule[]> }): VNode => (
 );
 
 export function Alarms({ params: { tab, q, rule, device, severity, acknowledged } }: Place): VNode {
-  const rules = useApi<AlarmRule[]>("/alarms/rules");
+  const hasRules = may("read-twins");
+  const rules = useApi<AlarmRule[]>(hasRules && "/alarms/rules");
   const filter = { rule, device, devicePrefix: q };
   const isFiltered = Boolean(q || rule || device || severity || acknowledged);
   // The history also has the alarms of deleted rules.
@@ -86,7 +87,7 @@ export function Alarms({ params: { tab, q, rule, device, severity, acknowledged 
     <div class="bar filters">
       <Search name="q" label="Start of a device id" />
       {device && <Button onClick={() => setParams({ device: "" })}>Show all devices</Button>}
-      <Select name="rule" label="Rule" choices={{ "": "All rules", ...choicesOf(names) }} />
+      {(hasRules || rule) && <Select name="rule" label="Rule" choices={{ "": "All rules", ...choicesOf(names) }} />}
       {tab !== "history" && (
         <>
           <Select name="severity" label="Severity of alarms" choices={SEVERITIES} />
@@ -135,7 +136,7 @@ export function Alarms({ params: { tab, q, rule, device, severity, acknowledged 
             />
           </Card>
           <Mutes />
-          <Rules rules={rules} />
+          {hasRules && <Rules rules={rules} />}
         </>
       )}
     </>

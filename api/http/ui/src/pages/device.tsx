@@ -1,9 +1,10 @@
 // The page of one device or module.
 import type { ComponentType, VNode } from "preact";
+import { isCustomer, mayOwn, useOwners } from "../core/customers";
 import { api } from "../core/http";
 import { useApi } from "../core/load";
 import { deviceLink, encode, type Place, withParams } from "../core/location";
-import { type Action, may } from "../core/session";
+import { may } from "../core/session";
 import { roost } from "../core/shell";
 import { Affected } from "../parts/affected";
 import { ActionMenu } from "../parts/controls";
@@ -70,19 +71,19 @@ const TABS: [
   name: string,
   title: string,
   content: ComponentType<SummaryProps>,
-  needs: Action,
+  isOffered: (id: string) => boolean,
   isForModules?: boolean,
 ][] = [
-  ["", "Summary", Summary, "read-devices", true],
-  ["connect", "Connect", Connect, "read-devices"],
-  ["telemetry", "Telemetry", History, "read-events", true],
-  ["alarms", "Alarms", Alarms, "read-twins"],
-  ["twin", "Twin", Twin, "read-twins", true],
-  ["messages", "Messages", Messages, "read-messages"],
-  ["methods", "Methods", Methods, "invoke-methods", true],
-  ["modules", "Modules", Modules, "read-devices"],
-  ["mqtt", "MQTT", Mqtt, "read-devices"],
-  ["operations", "Operations", Operations, "read-devices"],
+  ["", "Summary", Summary, () => mayOwn("read-devices"), true],
+  ["connect", "Connect", Connect, () => may("read-devices")],
+  ["telemetry", "Telemetry", History, () => mayOwn("read-events"), true],
+  ["alarms", "Alarms", Alarms, () => mayOwn("read-twins")],
+  ["twin", "Twin", Twin, () => mayOwn("read-twins"), true],
+  ["messages", "Messages", Messages, (id) => may("read-messages") || mayOwn("send-messages", id)],
+  ["methods", "Methods", Methods, (id) => mayOwn("invoke-methods", id), true],
+  ["modules", "Modules", Modules, () => may("read-devices")],
+  ["mqtt", "MQTT", Mqtt, () => may("read-devices")],
+  ["operations", "Operations", Operations, () => may("read-devices")],
 ];
 
 function deviceActions(identity: Identity): VNode[] {
@@ -128,12 +129,13 @@ function Actions({ identity, ...subject }: Subject & { identity: Identity }): Co
 export function Device({ segments: [, id = "", tab], params: { module } }: Place): VNode {
   const subject = { id, module, path: encode(id) + (module ? `/modules/${encode(module)}` : "") };
   const { data, error } = useApi<Identity | TwinDocument>(
-    `/${may("read-devices") ? "devices" : "twins"}/${subject.path}`,
+    `/${mayOwn("read-devices") ? "devices" : "twins"}/${subject.path}`,
     1500,
   );
   // Unlike the identity, this counts the clients that share a plain MQTT login.
-  const connection = useApi<Connection>(may("read-devices") && `/devices/${subject.path}/connection`, 1500);
-  const tabs = TABS.filter(([, , , needs, isForModules]) => may(needs) && (isForModules || !module));
+  const connection = useApi<Connection>(mayOwn("read-devices") && `/devices/${subject.path}/connection`, 1500);
+  useOwners([id]);
+  const tabs = TABS.filter(([, , , isOffered, isForModules]) => isOffered(id) && (isForModules || !module));
   const [current, , Tab] = tabs.find(([name]) => name === tab) ?? tabs[0] ?? [];
   const label = useLabels([{ deviceId: id }])(id);
   const isMissing = error?.status === 404;
@@ -148,7 +150,8 @@ export function Device({ segments: [, id = "", tab], params: { module } }: Place
       </Heading>
       {isMissing ? (
         <div class="card">
-          <Empty title={`This hub has no such ${module ? "module" : "device"}`}>
+          <Empty title={`${isCustomer() ? "You have" : "This hub has"} no such ${module ? "module" : "device"}`}>
+            {isCustomer() && "It may have been deleted, or handed over to another customer. "}
             Ids are case-sensitive.{" "}
             <a href={withParams("#/devices", { q: id })}>List the devices that begin with “{id}”</a>
           </Empty>

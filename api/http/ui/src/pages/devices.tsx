@@ -1,4 +1,5 @@
 import type { VNode } from "preact";
+import { isCustomer, mayOwn } from "../core/customers";
 import { cell, count, plural } from "../core/format";
 import { type Paged, useLoad, usePages } from "../core/load";
 import { deviceLink, linkWith, type Place, withParams } from "../core/location";
@@ -24,7 +25,7 @@ import { CaseHint, PathSuggestions } from "./devices/paths";
 import { checkPaths, countMatches, isOrdered, loadPage, type Row, sortKey } from "./devices/query";
 import { SelectionBar } from "./devices/selection";
 import { alarmCount } from "./fleet/columns";
-import { mayReadFleet, readFleet, useLabels } from "./fleet/query";
+import { mayReadFleet, readFleet } from "./fleet/query";
 
 /** A count or a sorted page may read every twin. */
 const SCAN_REFRESH_MS = 30_000;
@@ -68,6 +69,7 @@ function chooseColumns(): void {
 
 function nothingFound({ q, filter, anywhere }: Place["params"]): Content {
   if (!q && !filter) {
+    if (isCustomer()) return <Empty title="No devices yet" />;
     return (
       <Empty title="No devices yet" command="roost simulate --devices 20 --duration forever">
         Add one, or start a simulated fleet:
@@ -80,12 +82,13 @@ function nothingFound({ q, filter, anywhere }: Place["params"]): Content {
       {q && isCondition(q) && <CaseHint condition={q} />}
       {q && isCondition(q) && <NumericTextHint condition={q} />}
       {canWiden && <a href={linkWith({ anywhere: 1 })}>Look for “{q}” anywhere in the id or label</a>}
-      {canWiden && [
-        ", or ",
-        <a key="attempts" href={deviceLink(q)}>
-          see its refused attempts
-        </a>,
-      ]}
+      {canWiden &&
+        may("read-devices") && [
+          ", or ",
+          <a key="attempts" href={deviceLink(q)}>
+            see its refused attempts
+          </a>,
+        ]}
     </Empty>
   );
 }
@@ -100,7 +103,7 @@ function useMatchCount({ q, filter, anywhere }: Place["params"], rows: Paged<Row
   const hasPages = Boolean(rows.forward || rows.back);
   const isKnown = !q && !filter && may("read-devices");
   const params = { q, filter, anywhere };
-  const key = may("read-twins") && hasPages && !isKnown && JSON.stringify(params);
+  const key = mayOwn("read-twins") && hasPages && !isKnown && JSON.stringify(params);
   const counted = useLoad(key, () => countMatches(params), SCAN_REFRESH_MS).data?.rows[0]?.matches;
   if (!hasPages) return rows.data?.length;
   return isKnown ? (vitals.value.data?.devices ?? undefined) : counted;
@@ -108,14 +111,13 @@ function useMatchCount({ q, filter, anywhere }: Place["params"], rows: Paged<Row
 
 const columns = (
   paths: string[],
-  labelOf: ReturnType<typeof useLabels>,
   mutes: AlarmMute[],
-  alarmed: FleetDevice[] = [],
+  fleet: Map<string, FleetDevice>,
 ): (Column<Row> | false)[] => [
-  ["Device", ({ deviceId: id }) => <span title={id}>{labelled(id, labelOf(id))}</span>, "id", "deviceId"],
-  (alarmed.length > 0 || mutes.length > 0) && [
+  ["Device", ({ deviceId: id }) => <span title={id}>{labelled(id, fleet.get(id)?.label)}</span>, "id", "deviceId"],
+  ([...fleet.values()].some((row) => row.openAlarms) || mutes.length > 0) && [
     "Alarms",
-    (row) => alarmCount(alarmed.find(({ deviceId }) => deviceId === row.deviceId)) ?? mutedBadge(mutes, row.deviceId),
+    (row) => alarmCount(fleet.get(row.deviceId)) ?? mutedBadge(mutes, row.deviceId),
   ],
   ["State", (row) => badge(row.status === "disabled" ? row.status : row.connectionState), "untitled", "connectionState"],
   ["Since", (row) => ago(row.connectionStateUpdatedTime), "minor", "connectionStateUpdatedTime"],
@@ -128,7 +130,7 @@ const columns = (
 ];
 
 const listActions = (params: Place["params"], paths: string[], hasRows: boolean): Content => [
-  may("read-twins") && [
+  mayOwn("read-twins") && [
     <Button key="columns" onClick={chooseColumns}>
       Columns
     </Button>,
@@ -150,7 +152,7 @@ const FleetLinks = ({ q }: { q?: string }): VNode => (
 );
 
 function List(place: Place): VNode {
-  const canQuery = may("read-twins");
+  const canQuery = mayOwn("read-twins");
   const chosen = splitPaths(chosenColumns.use());
   const params: Place["params"] = canQuery ? place.params : {};
   const paths = canQuery ? chosen : [];
@@ -173,8 +175,8 @@ function List(place: Place): VNode {
   const selected = rows.forward || rows.back || !rows.data ? ticked : ticked.filter((id) => shown.includes(id));
   const canSelect = (may("write-devices") || may("write-twins")) && shown.length + selected.length > 0;
   const selection = { ids: selected, shown, onChange: setSelected };
-  const fleet = useLoad(mayReadFleet() && shown.join(" "), () => readFleet({ device: shown, alarms: "true" })).data;
-  const labelOf = useLabels(rows.data);
+  const values = useLoad(mayReadFleet() && shown.toSorted().join(" "), () => readFleet({ device: shown })).data;
+  const fleet = new Map(values?.devices.map((row) => [row.deviceId, row]));
   const mutes = useMutes().filter(({ deviceIds, until }) => until && deviceIds.some((id) => shown.includes(id)));
   const all = canQuery && matches !== undefined && matches > shown.length ? { params, count: matches } : undefined;
   return (
@@ -205,7 +207,7 @@ function List(place: Place): VNode {
           order={canQuery ? order : undefined}
           columns={[
             canSelect && ["Selected", (row) => rowCheckbox(selection, row.deviceId), "pick"],
-            ...columns(paths, labelOf, mutes, fleet?.devices),
+            ...columns(paths, mutes, fleet),
           ]}
         />
       </div>

@@ -1,5 +1,6 @@
 // The latest values and open alarms of all devices. The page's address holds the whole view.
 import type { VNode } from "preact";
+import { mayOwn, useOwners } from "../core/customers";
 import { measurementIn, measurementOperand, shortName } from "../core/field-name";
 import { toList } from "../core/fields";
 import { plural } from "../core/format";
@@ -57,6 +58,7 @@ async function selectedScopes(keys: string[], fields: string[]): Promise<Scope[]
 
 function Actions({ keys, fields, where, choices, field, isBoolean }: View): Content {
   const ids = devicesOf(keys);
+  useOwners(ids);
   const hasSelection = ids.length > 0;
   const selected = `deviceId IN [${ids.map(quote).join(", ")}]`;
   const scopes = {
@@ -76,7 +78,7 @@ function Actions({ keys, fields, where, choices, field, isBoolean }: View): Cont
           return fleetThresholdEditor({ column: field, choices, scopes, sensors, ids, where, isBoolean });
         })}
       {hasSelection &&
-        may("write-twins") &&
+        ids.every((id) => mayOwn("write-twins", id)) &&
         editorButton("Mute", "Mute alarms", async () => muteEditor(await selectedScopes(keys, fields)))}
       {hasSelection && <Button onClick={() => setParams(NO_SELECTION)}>Deselect</Button>}
     </>
@@ -105,7 +107,7 @@ interface Columns {
 /** Returns the chosen columns that exist, or else the measurements, or else the default fields. */
 function useColumns(linked?: string, where?: string): Columns {
   const sampled = useApi<FleetField[]>(withParams("/fleet/fields", { where }), FIELDS_REFRESH_MS);
-  const rules = useApi<AlarmRule[]>("/alarms/rules", FIELDS_REFRESH_MS);
+  const rules = useApi<AlarmRule[]>(may("read-twins") && "/alarms/rules", FIELDS_REFRESH_MS);
   const measurements = useMeasurements();
   const remembered = chosenColumns.use();
   const [known, definitions] = [sampled.data ?? [], measurements.data ?? []];
@@ -113,7 +115,7 @@ function useColumns(linked?: string, where?: string): Columns {
   const named = new Set((linked || remembered).split("\n"));
   const chosen = [...named].filter((name) => name && (!measurementIn(name) || measured.includes(name)));
   const preferred = chosen.length ? chosen : measured.slice(0, DEFAULT_COLUMNS);
-  const needed = preferred.length ? [measurements] : [measurements, sampled, rules];
+  const needed = preferred.length ? [measurements] : [measurements, sampled, ...(may("read-twins") ? [rules] : [])];
   return {
     fields: preferred.length ? preferred : defaultFields(known, rules.data ?? []),
     isReady: needed.every(({ data, error }) => data ?? error),
@@ -162,6 +164,7 @@ export function Fleet({ params }: Place): VNode {
   );
   const noun = fields.some(measurementIn) ? "sensor" : "device";
   const counted = noun === "sensor" || rows.total == null ? "your devices" : plural(rows.total, noun);
+  const hint = `Select devices to compare ${mayOwn("write-twins") ? "or mute " : ""}them`;
   const hasSensors = rows.data?.some((row) => row.sensor);
   const checkbox = (row: FleetDevice): VNode =>
     rowCheckbox(selection, rowKey(row), `${row.deviceId} ${row.sensor ?? ""}`.trim());
@@ -179,7 +182,7 @@ export function Fleet({ params }: Place): VNode {
             link={(alarms) => linkWith({ ...NO_SELECTION, alarms })}
           />
         </div>
-        <SelectionActions {...selection} noun={noun} hint="Select devices to compare or mute them">
+        <SelectionActions {...selection} noun={noun} hint={hint}>
           <Actions keys={keys} fields={fields} where={where} choices={choices} field={field} isBoolean={isBoolean} />
         </SelectionActions>
         {rows.complete === false && <Notice tone="info" title="Reading older messages. Some values are still missing" />}
@@ -193,7 +196,7 @@ export function Fleet({ params }: Place): VNode {
           columns={[["Selected", checkbox, "pick"], ...fleetColumns(fields, alarms, mutes, hasSensors)]}
         />
       </div>
-      <Measurements definitions={definitions} />
+      {may("read-twins") && <Measurements definitions={definitions} />}
     </>
   );
 }

@@ -8,7 +8,7 @@ import { send } from "../core/http";
 import { changes, useApi } from "../core/load";
 import { type Place, setParams, withParams } from "../core/location";
 import { useMeasurements } from "../core/measurements";
-import { now } from "../core/session";
+import { may, now } from "../core/session";
 import { roost } from "../core/shell";
 import { Button, type Fields } from "../parts/controls";
 import { type Input, InputField } from "../parts/input";
@@ -102,7 +102,9 @@ export function Reports({ params }: Place): VNode {
       {query.measurement && <Choices query={query} measurements={measurements} />}
       {definitions.data && !query.measurement && (
         <div class="card">
-          <Empty title="No measurements yet">Define one, to say where messages have the value.</Empty>
+          <Empty title="No measurements yet">
+            {may("write-configurations") && "Define one, to say where messages have the value."}
+          </Empty>
         </div>
       )}
       <ErrorNotice error={error ?? definitions.error} />

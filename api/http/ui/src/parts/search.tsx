@@ -1,6 +1,7 @@
 // The search field in the header.
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
+import { isCustomer } from "../core/customers";
 import { api, page, quote } from "../core/http";
 import { useLoad } from "../core/load";
 import { deviceLink, encode, withParams } from "../core/location";
@@ -31,7 +32,7 @@ const isRegistered = async (id: string): Promise<boolean> =>
 
 /** Returns the page of the device with this id, or else that of the query or of the matching devices. */
 async function destination(q: string): Promise<string> {
-  if (/^select\s/i.test(q)) return withParams("#/queries", { q });
+  if (may("read-twins") && /^select\s/i.test(q)) return withParams("#/queries", { q });
   const exists = ID_CHARACTERS.test(q) && (await isRegistered(q).catch(() => false));
   return exists ? deviceLink(q) : withParams("#/devices", { q });
 }
@@ -49,6 +50,7 @@ export function GlobalSearch(): VNode {
     0,
   );
   const candidates = [...(data?.rows.map((row) => row.deviceId) ?? []), ...CONDITIONS];
+  const label = isCustomer() ? "Go to a device" : "Go to a device, or query";
   const submit = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault();
     if (text.trim()) location.hash = await destination(text.trim());
@@ -60,8 +62,8 @@ export function GlobalSearch(): VNode {
       <input
         id="search"
         list="suggestions"
-        aria-label="Go to a device, or query"
-        placeholder="Go to a device, or query"
+        aria-label={label}
+        placeholder={label}
         autocomplete="off"
         autocapitalize="off"
         spellcheck={false}

@@ -1,6 +1,7 @@
 // Single sign-on: issuers, the roles of their users and groups, and blocked users.
 import type { VNode } from "preact";
-import { choicesOf } from "../../core/fields";
+import { choicesOf, toList } from "../../core/fields";
+import { plural } from "../../core/format";
 import { api, type Failure, ONLY_NEW, readForEdit } from "../../core/http";
 import { useApi } from "../../core/load";
 import { encode, withParams } from "../../core/location";
@@ -10,11 +11,11 @@ import type { Fields } from "../../parts/controls";
 import { confirmButton, type EditorProps, editorButton, FieldError, type Inputs } from "../../parts/editor";
 import type { Input } from "../../parts/input";
 import { Card, type Content, Empty, Facts } from "../../parts/layout";
-import { remove } from "../../parts/overlay";
+import { notify, remove } from "../../parts/overlay";
 import { Table } from "../../parts/table";
-import { code, soft } from "../../parts/values";
+import { badge, code, soft } from "../../parts/values";
 import { Warnings } from "../../parts/warnings";
-import type { BlockedUser, Issuer, KnownUser, RoleGrant } from "../../schemas";
+import type { BlockedUser, Issuer, KnownUser, LimitedGrantResult, Policy, RoleGrant } from "../../schemas";
 
 const REFRESH_MS = 15_000;
 const GRANTS = "/admin/roles";
@@ -159,32 +160,58 @@ const subjectInput = (users: KnownUser[]): Input => ({
   suggestions: users.map((user) => user.subject),
 });
 
+export const scopeOf = ({ customers }: RoleGrant | Policy): Content =>
+  customers ? [badge("only customers", "info"), " ", customers.join(", ")] : badge("whole hub", "warn");
+
+/** It is required, because a request or a command without customers concerns the whole hub. */
+const CUSTOMERS: Input = { name: "customers", label: "Customers", type: "lines", required: true };
+
+const customersIn = ({ customers }: Fields): string[] | undefined =>
+  customers === undefined ? undefined : toList(customers, "\n");
+
 const grantEditor = (issuers: Issuer[], users: KnownUser[]): EditorProps => ({
   submit: "Grant",
-  done: "The role is granted",
-  inputs: ({ holder }) => [
+  warnings: ({ scope }) => (scope ? [] : ["This role will apply to the whole hub, and so to every customer's devices"]),
+  inputs: ({ holder, scope }) => [
     { name: "role", label: "Role", choices: ROLES },
+    { name: "scope", label: "Applies to", choices: { "": "The whole hub", limited: "Only the devices of some customers" } },
+    Boolean(scope) && {
+      ...CUSTOMERS,
+      hint: "Values of tags.customer, one a line. The role must be reader, twin-contributor or contributor.",
+    },
     issuerInput(issuers),
     { name: "holder", label: "To", half: true, choices: { "": "A group", user: "One user" } },
     holder
       ? subjectInput(users)
       : { name: "group", label: "Group", required: true, hint: "A value of the groups claim." },
   ],
-  command: ({ role, issuer, group, subject }) => roost("role grant", [role], { issuer, group, subject }),
-  async run({ role, issuer, group, subject }) {
-    await api(GRANTS, { body: { role, issuer, group, subject } });
-    return subjectWarnings(users, issuer, subject);
+  command: ({ role, issuer, group, subject, ...values }) =>
+    roost("role grant", [role], { issuer, group, subject, customer: customersIn(values) }),
+  async run({ role, issuer, group, subject, ...values }) {
+    const body = { role, issuer, group, subject, customers: customersIn(values) };
+    const limited = await api<LimitedGrantResult | undefined>(GRANTS, { body });
+    const devices = limited?.devices == null ? "the customers' devices" : plural(limited.devices, "device");
+    notify(`The role is granted for ${limited ? devices : "the whole hub"}`);
+    return { warnings: [...(limited?.warnings ?? []), ...subjectWarnings(users, issuer, subject).warnings] };
   },
 });
 
-const revokeButton = ({ role, issuer, group, subject }: RoleGrant): VNode =>
-  confirmButton(
-    "Revoke",
-    `${role} from ${group ?? subject}`,
-    "Streams and tunnels that depend on this grant are closed. If it is your own, you lose its pages at once.",
-    roost("role revoke", [role], { issuer, group, subject }),
-    () => remove(withParams(GRANTS, { role, issuer, group, subject })),
-  );
+function revokeButton({ role, issuer, group, subject, customers }: RoleGrant): VNode {
+  const holder = (values: Fields) => ({ issuer, group, subject, customer: customersIn(values) });
+  const editor: EditorProps = {
+    submit: "Revoke",
+    look: "destroy",
+    intro: [
+      !customers && "This revokes the role for the whole hub, and for any customers too. ",
+      "Streams and tunnels that depend on this grant are closed. If it is your own, you lose its pages at once.",
+    ],
+    initial: { customers: customers?.join("\n") },
+    inputs: customers ? [{ ...CUSTOMERS, hint: "The role is revoked for these, and kept for those that you remove." }] : [],
+    command: (values) => roost("role revoke", [role], holder(values)),
+    run: (values) => remove(withParams(GRANTS, { role, ...holder(values) })),
+  };
+  return editorButton("Revoke", `Revoke ${role} from ${group ?? subject}?`, () => editor, "danger");
+}
 
 const blockEditor = (issuers: Issuer[], users: KnownUser[]): EditorProps => ({
   submit: "Block",
@@ -222,6 +249,7 @@ function Holders({ issuers }: { issuers: Issuer[] }): VNode {
           empty={<Empty title="No grants yet">An issuer's users can do nothing until they have a role.</Empty>}
           columns={[
             ["Role", (row) => <b>{row.role}</b>],
+            ["Applies to", scopeOf, "wrap"],
             ["Issuer", (row) => row.issuer],
             [
               "Granted to",

@@ -1,5 +1,6 @@
 // The alarm rules that a device's chart shows.
 import type { VNode } from "preact";
+import { mayOwn } from "../../core/customers";
 import { measurementIn, windowIn } from "../../core/field-name";
 import { api, queryPage, quote } from "../../core/http";
 import { useLoad } from "../../core/load";
@@ -53,7 +54,7 @@ export const useDeviceRules = (id: string): AlarmRule[] =>
 
 /** Returns a function that lists a field's thresholds, and the other rules on it whose alarms are open. */
 export function useChartRules(subject: Subject, rules: AlarmRule[]): (field: ChartField) => ChartRule[] {
-  const alarms = useAlarms(may("read-twins") && "/alarms", { device: subject.id }).data ?? [];
+  const alarms = useAlarms(mayOwn("read-twins") && "/alarms", { device: subject.id }).data ?? [];
   return (field) => {
     const spellings = operands(field, subject.id);
     const thresholds = rules.flatMap(({ name, raiseWhen }): ChartRule[] => {

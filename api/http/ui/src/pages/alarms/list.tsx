@@ -1,13 +1,13 @@
 // Open and past alarms as tables.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { mayAll, mayOwn, useOwners } from "../../core/customers";
 import { measurementIn, splitName, windowIn } from "../../core/field-name";
 import { clock, count, duration, plural } from "../../core/format";
 import { apiExact, PAGE_SIZE } from "../../core/http";
 import { type Paged, usePages } from "../../core/load";
 import { type Params, withParams } from "../../core/location";
 import { displayValue, useMeasurements } from "../../core/measurements";
-import { may } from "../../core/session";
 import { Button } from "../../parts/controls";
 import { type Content, Empty } from "../../parts/layout";
 import { notifyFailure } from "../../parts/overlay";
@@ -28,6 +28,7 @@ const REASONS = new Map([
   ["expired", "No further message met the condition"],
   ["deviceDisabled", "The device was disabled"],
   ["deviceDeleted", "The device was deleted"],
+  ["handedOver", "The device was handed over to another customer"],
   ["noLongerMatched", "The rule no longer watches the device"],
   ["ruleChanged", "The rule was changed"],
   ["measurementChanged", "The measurement or a decoder was changed"],
@@ -85,11 +86,13 @@ function latest({ deviceId, latestValues, latestTime }: Alarm): Content {
   return text && [code(wholeWords(text)), soft([" · ", ago(latestTime)])];
 }
 
+const mayHandle = ({ deviceId }: Alarm): boolean => mayOwn("write-twins", deviceId);
+
 /** Says who has acknowledged an alarm. An open one that nobody has gets a button. */
 export function acknowledgement(alarm: Alarm): Content {
   const { acknowledgedBy, acknowledgedTime, clearedTime } = alarm;
   if (acknowledgedTime) return soft(["Acknowledged by ", acknowledgedBy, ", ", ago(acknowledgedTime)]);
-  return clearedTime || !may("write-twins") ? soft("Not acknowledged") : acknowledgeButton([alarm]);
+  return clearedTime || !mayHandle(alarm) ? soft("Not acknowledged") : acknowledgeButton([alarm]);
 }
 
 export const muteBadge = ({ mutedUntil }: Alarm): Content => mutedUntil && badge(`muted until ${clock(mutedUntil)}`);
@@ -133,6 +136,7 @@ export function useSourceColumn(hasDevice: boolean, alarms: Alarm[] = []): Colum
 export function OpenAlarms({ filter, hasDevice = false, empty }: Props): VNode {
   const rows = useAlarms("/alarms", { ...filter, order: "urgency", latest: "true" });
   const alarms = rows.data ?? [];
+  useOwners(alarms.map((alarm) => alarm.deviceId));
   const sourceColumn = useSourceColumn(hasDevice, alarms);
   const [keys, onChange] = useSelected(JSON.stringify(filter));
   const query = withParams("/alarms", { ...filter, order: "urgency", max: MOST_ALARMS });
@@ -140,19 +144,20 @@ export function OpenAlarms({ filter, hasDevice = false, empty }: Props): VNode {
   const known = [...(matches.query === query ? matches.alarms : []), ...alarms];
   const byKey = new Map(known.map((alarm) => [keyOf(alarm), alarm]));
   const selected = keys.flatMap((key) => byKey.get(key) ?? []);
-  const selection = { ids: selected.map(keyOf), shown: alarms.map(keyOf), onChange };
+  const selection = { ids: selected.map(keyOf), shown: alarms.filter(mayHandle).map(keyOf), onChange };
   const selectMatches = async (): Promise<void> => {
     const page = await apiExact<AlarmPage>(query);
     setMatches({ query, alarms: page.alarms });
     onChange(page.alarms.map(keyOf));
   };
   const matching = rows.total ?? 0;
-  const selectAll = matching > alarms.length && (
+  const selectAll = mayAll("write-twins") && matching > alarms.length && (
     <Button onClick={() => selectMatches().catch(notifyFailure)}>
       Select {matching > MOST_ALARMS ? `the first ${count(MOST_ALARMS)}` : `all ${count(matching)}`} matches
     </Button>
   );
-  const canSelect = may("write-twins") && alarms.length > 0;
+  const canSelect = selection.shown.length > 0;
+  const checkbox = (alarm: Alarm): Content => mayHandle(alarm) && rowCheckbox(selection, keyOf(alarm), nameOf(alarm));
   const total = rows.total ? `${plural(rows.total, "alarm")}. ` : "";
   return (
     <>
@@ -173,7 +178,7 @@ export function OpenAlarms({ filter, hasDevice = false, empty }: Props): VNode {
         rowKey={keyOf}
         empty={empty}
         columns={[
-          canSelect && ["Selected", (alarm) => rowCheckbox(selection, keyOf(alarm), nameOf(alarm)), "pick"],
+          canSelect && ["Selected", checkbox, "pick"],
           sourceColumn,
           ["Rule", ruleLink, "wrap"],
           ["Severity", severityBadge],

@@ -1,6 +1,7 @@
 // Mutes, which hold back the notifications of alarms for a time.
+import { mayOwn, useOwners } from "../../core/customers";
 import { toList, toTime } from "../../core/fields";
-import { clock, count } from "../../core/format";
+import { clock, count, NONE } from "../../core/format";
 import { api } from "../../core/http";
 import { useApi } from "../../core/load";
 import { may } from "../../core/session";
@@ -100,11 +101,13 @@ export const muteEditor = (scopes: Scope[]): EditorProps => ({
 });
 
 const unmuteButton = ({ id, deviceIds, window }: AlarmMute): Content =>
-  may("write-twins") &&
+  mayOwn("write-twins") &&
+  deviceIds.every((device) => mayOwn("write-twins", device)) &&
   ((deviceIds.length > 0 && !window) || may("write-configurations")) &&
   action("Unmute", "The mute has ended", `${ROUTE}/${id}`, { method: "DELETE" });
 
-export const useMutes = (): AlarmMute[] => useApi<AlarmMute[]>(may("read-twins") && ROUTE, REFRESH_MS).data ?? [];
+export const useMutes = (): AlarmMute[] =>
+  useApi<AlarmMute[]>(mayOwn("read-twins") && ROUTE, REFRESH_MS).data ?? [];
 
 /** Marks a device, or one of its sensors, that a mute names and applies to now. */
 export function mutedBadge(mutes: AlarmMute[], id: string, sensor?: string | null): Content {
@@ -116,22 +119,24 @@ export function mutedBadge(mutes: AlarmMute[], id: string, sensor?: string | nul
 }
 
 /** The mutes that name a device, for the top of its page. */
-export const MuteNotices = ({ id }: { id: string }): Content =>
-  useMutes()
-    .filter(({ deviceIds }) => deviceIds.includes(id))
-    .map((mute) => (
-      <Notice
-        key={mute.id}
-        tone="info"
-        title={mute.until ? `Muted until ${clock(mute.until)}` : "Muted at certain hours"}
-        actions={unmuteButton(mute)}
-      >
-        {[describe(mute), mute.window && hours(mute.window), mute.note].filter(Boolean).join(" · ")}
-      </Notice>
-    ));
+export function MuteNotices({ id }: { id: string }): Content {
+  const mutes = useMutes().filter(({ deviceIds }) => deviceIds.includes(id));
+  useOwners(mutes.flatMap((mute) => mute.deviceIds));
+  return mutes.map((mute) => (
+    <Notice
+      key={mute.id}
+      tone="info"
+      title={mute.until ? `Muted until ${clock(mute.until)}` : "Muted at certain hours"}
+      actions={unmuteButton(mute)}
+    >
+      {[describe(mute), mute.window && hours(mute.window), mute.note].filter(Boolean).join(" · ")}
+    </Notice>
+  ));
+}
 
 export function Mutes(): Content {
   const rows = useApi<AlarmMute[]>(ROUTE);
+  useOwners(rows.data?.flatMap((mute) => mute.deviceIds) ?? []);
   if (!rows.data?.length) return undefined;
   return (
     <Card title="Mutes">
@@ -143,9 +148,9 @@ export function Mutes(): Content {
         columns={[
           ["Devices and rule", describe, "wrap"],
           ["Ends", ({ window, until }) => (window ? hours(window) : ago(until)), "wrap"],
-          ["By", (mute) => mute.createdBy],
+          ["By", (mute) => mute.createdBy || NONE],
           ["Note", (mute) => mute.note, "wrap"],
-          may("write-twins") && ["Actions", unmuteButton, "actions"],
+          mayOwn("write-twins") && ["Actions", unmuteButton, "actions"],
         ]}
       />
     </Card>

@@ -1,5 +1,6 @@
 // A device's alarms.
 import type { VNode } from "preact";
+import { mayOwn } from "../../core/customers";
 import { deviceLink } from "../../core/location";
 import { may } from "../../core/session";
 import { editorButton } from "../../parts/editor";
@@ -11,13 +12,13 @@ import type { Subject } from "./subject";
 
 /** The open alarms and the mutes, for the top of the device's summary. */
 export function AlarmNotices({ id, module }: Subject): Content {
-  const { data } = useAlarms(!module && may("read-twins") && "/alarms", { device: id });
+  const { data } = useAlarms(!module && mayOwn("read-twins") && "/alarms", { device: id });
   const alarms = data?.map((alarm) => (
     <Notice
       key={`${alarm.rule} ${alarm.sensor}`}
       tone={severityTone(alarm.severity)}
       title={`${alarm.severity === "critical" ? "Critical alarm" : "Alarm"} ${alarm.rule}${alarm.raiseWhen || alarm.field ? "" : ": this device is silent"}`}
-      actions={!alarm.acknowledgedTime && may("write-twins") && acknowledgement(alarm)}
+      actions={!alarm.acknowledgedTime && mayOwn("write-twins", id) && acknowledgement(alarm)}
     >
       {alarm.sensor && `Sensor ${alarm.sensor} · `}
       {cause(alarm)} · Raised {ago(alarm.since)}
@@ -29,8 +30,8 @@ export function AlarmNotices({ id, module }: Subject): Content {
 
 const alarmActions = (id: string): Content => (
   <>
-    <a href="#/alarms">All rules</a>
-    {may("write-twins") && editorButton("Mute device", `Mute ${id}`, () => muteEditor([{ deviceIds: [id] }]))}
+    {may("read-twins") && <a href="#/alarms">All rules</a>}
+    {mayOwn("write-twins", id) && editorButton("Mute device", `Mute ${id}`, () => muteEditor([{ deviceIds: [id] }]))}
   </>
 );
 

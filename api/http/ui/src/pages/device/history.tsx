@@ -6,7 +6,7 @@ import { api, PAGE_SIZE } from "../../core/http";
 import { usePages } from "../../core/load";
 import { linkWith, type Place, place, withParams } from "../../core/location";
 import { DAY, HOUR, MINUTE, type Range } from "../../core/scale";
-import { now } from "../../core/session";
+import { may, now } from "../../core/session";
 import { type Flags, roost } from "../../core/shell";
 import { Button, type Fields, Search } from "../../parts/controls";
 import { type EditorProps, editorButton, FieldError } from "../../parts/editor";
@@ -84,7 +84,7 @@ function Messages({ period, ...subject }: Subject & { period: Period }): VNode {
   };
   const actions = (
     <>
-      <a href={withParams("#/live", { device: subject.id, last: 100 })}>Follow live</a>
+      {may("read-events") && <a href={withParams("#/live", { device: subject.id, last: 100 })}>Follow live</a>}
       <Button onClick={isExporting ? undefined : save}>Export CSV</Button>
       {copyButton("Copy command", () => command(subject, bounds(rangeOf(period))))}
     </>

@@ -9,9 +9,10 @@ import { type Measurement, useMeasurements, withUnit } from "../../core/measurem
 import { DAY, type Range, SECOND } from "../../core/scale";
 import { now } from "../../core/session";
 import { Chart, type Point } from "../../parts/chart";
-import { type Content, ErrorNotice } from "../../parts/layout";
+import { ErrorNotice } from "../../parts/layout";
 import type { FleetDevice, Reading, ReadingPage, TelemetryPage } from "../../schemas";
 import { type ChartRule, ruleLegend, thresholdButton } from "../alarms/chart-rules";
+import { invalidMark } from "../fleet/columns";
 import { MOST_COLUMNS, readFleet } from "../fleet/query";
 import { exportButton } from "./export-readings";
 import { iso, longestGap, type Period, rangeAround, rangeOf, seriesRefresh, seriesStep } from "./period";
@@ -46,7 +47,8 @@ async function recentRange(id: string, { name, sources }: Measurement, latestTim
   const route = `/devices/${encode(id)}`;
   const page = await api<TelemetryPage>(`${route}/telemetry`);
   const range = rangeAround(page);
-  if (!sources.some((source) => source.time)) return range;
+  // A customer is not told the sources.
+  if (sources.length && !sources.some((source) => source.time)) return range;
   // A device with more messages than a page has many readings. They are read only if the chart would be empty.
   if (page.cursor && latestTime >= range.from) return range;
   const { readings } = await api<ReadingPage>(withParams(`${route}/readings`, { measurement: name }));
@@ -95,18 +97,6 @@ function mergeSteps(steps: Reading[]): Point {
   const label = firstTime === lastTime ? undefined : `${clock(firstTime)} to ${clock(lastTime)}`;
   const point = { time: Date.parse(firstTime), line: sensor, label };
   return spread.min === spread.max ? { ...point, value: spread.min } : { ...point, value: total / spread.count, spread };
-}
-
-/** Says that a sensor's newest reading is not the value that the chart calls the latest. */
-function invalidNote({ sensor, readings }: FleetDevice, name: string): Content {
-  const { invalidTime, invalidCause } = readings?.[name] ?? {};
-  return (
-    invalidTime && (
-      <p key={sensor} class="warn">
-        A newer reading{sensor && ` of ${sensor}`}, at {clock(invalidTime)}, {invalidCause}.
-      </p>
-    )
-  );
 }
 
 interface Props {
@@ -161,7 +151,7 @@ export function MeasurementChart({ subject, definition, rows, period, rules, onZ
       actions={thresholdButton(subject, { name: measurementOperand(name), events: [], latest: value }, rules)}
     >
       <ErrorNotice error={error} />
-      {rows.map((row) => invalidNote(row, name))}
+      {rows.map((row) => invalidMark(name, row.readings?.[name], row.sensor))}
       {rules.map(ruleLegend)}
       {data && <div class="row end">{exportButton(measurementOperand(name), [{ id: subject.id }], range)}</div>}
     </Chart>

@@ -8,7 +8,7 @@ import { MINUTE } from "../../core/scale";
 import { may, now } from "../../core/session";
 import { roost } from "../../core/shell";
 import { Affected } from "../../parts/affected";
-import { confirmButton, type EditorProps, editorButton, FieldError } from "../../parts/editor";
+import { confirmButton, Editor, type EditorProps, editorButton, FieldError } from "../../parts/editor";
 import { Card, Empty } from "../../parts/layout";
 import { action, remove } from "../../parts/overlay";
 import { Table } from "../../parts/table";
@@ -62,7 +62,7 @@ const messageEditor = ({ id, path }: Subject): EditorProps => ({
     { name: "messageId", label: "Message id", half: true, advanced: true },
     { name: "correlationId", label: "Correlation id", half: true, advanced: true },
     { name: "expiry", label: "Expires in minutes", type: "number", half: true, advanced: true, refusal: /expir/i },
-    { name: "ack", label: "Feedback", choices: FEEDBACK, half: true, advanced: true },
+    may("read-messages") && { name: "ack", label: "Feedback", choices: FEEDBACK, half: true, advanced: true },
     { name: "contentType", label: "Content type", placeholder: "application/json", advanced: true },
   ],
   command: (values) =>
@@ -95,7 +95,7 @@ const messageEditor = ({ id, path }: Subject): EditorProps => ({
   },
 });
 
-export function Messages({ id, path }: Subject): VNode {
+function Queues({ id, path }: Subject): VNode {
   const route = `/devices/${path}/messages`;
   const queue = useMessages<WaitingMessage>(`${route}/queue`);
   const dead = useMessages<DeadLetter>(`${route}/deadletters`);
@@ -160,3 +160,13 @@ export function Messages({ id, path }: Subject): VNode {
     </>
   );
 }
+
+/** A limited grant can send messages, but cannot read the queues. */
+export const Messages = (subject: Subject): VNode =>
+  may("read-messages") ? (
+    <Queues {...subject} />
+  ) : (
+    <Card title="Send a message">
+      <Editor {...messageEditor(subject)} />
+    </Card>
+  );

@@ -1,5 +1,6 @@
 // Why a device is on or off line: its trouble, its connection, and the connections before.
 import type { VNode } from "preact";
+import { isCustomer, mayOwn } from "../../core/customers";
 import { count, duration, ending, secondsSince, words } from "../../core/format";
 import { capitalize, queryPage, quote } from "../../core/http";
 import { type Loaded, part, useApi, usePages } from "../../core/load";
@@ -71,8 +72,8 @@ function Readings(subject: Subject): VNode {
   if (data?.length || !ignored) return <Charts {...subject} latest={data} />;
   return (
     <Notice tone="info" title="This device's messages have no readable values">
-      Charts and alarm rules need JSON, or text on a topic. For CBOR, MessagePack or protobuf, add a decoder with{" "}
-      <code>roost decoder set</code>.
+      Charts and alarm rules need JSON, or text on a topic.
+      {!isCustomer() && [" For CBOR, MessagePack or protobuf, add a decoder with ", code("roost decoder set"), "."]}
     </Notice>
   );
 }
@@ -105,7 +106,8 @@ function identityFacts(identity: Device, login?: MqttLogin): Record<string, Cont
     "Secondary thumbprint": x509Thumbprint?.secondaryThumbprint && code(x509Thumbprint.secondaryThumbprint),
     "MQTT profile": login?.profile,
     Kind: identity.capabilities?.iotEdge && "IoT Edge device",
-    Parent: parent && device(parent),
+    // A customer's device may have another customer's gateway.
+    Parent: parent && (isCustomer() ? parent : device(parent)),
     "Status reason": identity.statusReason,
   };
 }
@@ -113,21 +115,24 @@ function identityFacts(identity: Device, login?: MqttLogin): Record<string, Cont
 export function Summary({ connection, identity, ...subject }: SummaryProps): VNode {
   const { id, module, path } = subject;
   const scope = identity?.capabilities?.iotEdge && identity.deviceScope;
-  const twin = useApi<Twin>(may("read-twins") && `/twins/${path}`).data;
-  const login = useApi<MqttLogin>(!module && `/devices/${path}/mqtt`, 0).data;
+  const twin = useApi<Twin>(mayOwn("read-twins") && `/twins/${path}`).data;
+  const login = useApi<MqttLogin>(may("read-devices") && !module && `/devices/${path}/mqtt`, 0).data;
   const { data } = connection;
   const { session, lastDisconnect } = data ?? {};
   const latest = data?.history?.[0];
+  const showsCa = may("read-devices") && identity?.authentication.type === "certificateAuthority";
   const isNew = !module && !latest && data?.lastActivityTime.startsWith("0001");
   return (
     <>
       <AlarmNotices {...subject} />
-      {identity?.authentication.type === "certificateAuthority" && <CaWarning />}
+      {showsCa && <CaWarning />}
       {isNew && (
         <Notice tone="info" title="This device has not connected yet">
-          <p>
-            <a href={deviceLink(id, "connect")}>Get the code to connect it</a>
-          </p>
+          {may("read-devices") && (
+            <p>
+              <a href={deviceLink(id, "connect")}>Get the code to connect it</a>
+            </p>
+          )}
         </Notice>
       )}
       {data?.trouble.map(troubleNotice)}
@@ -151,9 +156,9 @@ export function Summary({ connection, identity, ...subject }: SummaryProps): VNo
           />
         </div>
       )}
-      {may("read-events") && <Readings {...subject} />}
-      {!module && identity?.authentication.type === "certificateAuthority" && <IssuedCertificates {...subject} />}
-      {scope && may("read-twins") && <Children scope={scope} />}
+      {mayOwn("read-events") && <Readings {...subject} />}
+      {!module && showsCa && <IssuedCertificates {...subject} />}
+      {scope && mayOwn("read-twins") && <Children scope={scope} />}
       <Card title="Connection history" note="The last 20">
         <Table
           label="Connection history"

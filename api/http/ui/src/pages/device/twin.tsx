@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { mayOwn } from "../../core/customers";
 import { useDraft } from "../../core/draft";
 import { cell, isObject, leaves, pretty } from "../../core/format";
 import { apiExact, Failure, ifMatch } from "../../core/http";
@@ -31,10 +32,13 @@ interface Review {
 
 const withoutMetadata = ({ $metadata: _, $version: __, ...values }: Section): Section => values;
 
+/** A limited grant cannot write tags. */
 const baseOf = ({ etag, tags, properties }: Document): Base => ({
   etag,
-  values: { tags, desired: withoutMetadata(properties.desired) },
+  values: { ...(may("write-twins") && { tags }), desired: withoutMetadata(properties.desired) },
 });
+
+const editorTitle = (): string => (may("write-twins") ? "Tags and desired properties" : "Desired properties");
 
 const listChanges = (patch: Section): VNode => (
   <pre>
@@ -47,8 +51,10 @@ function review(base: Base, text: string): Review {
   try {
     parseJson("This text", text);
     const edited = parseExact(text);
-    if (!isObject(edited) || !isObject(edited.tags) || !isObject(edited.desired) || Object.keys(edited).length > 2) {
-      throw new Failure("This must be an object with exactly two objects in it: tags and desired");
+    const names = Object.keys(base.values);
+    if (!isObject(edited) || !names.every((name) => isObject(edited[name])) || Object.keys(edited).length > names.length) {
+      const number = names.length > 1 ? "two objects" : "one object";
+      throw new Failure(`This must be an object with exactly ${number} in it: ${names.join(" and ")}`);
     }
     return { patch: patchBetween(base.values, edited) };
   } catch (error) {
@@ -140,7 +146,7 @@ function Editor({ twin, id, module, path }: Subject & { twin: Document }): VNode
         <Notice tone="warn" title="Your changes were not kept, because they may hold a secret" />
       )}
       <textarea
-        aria-label="Tags and desired properties"
+        aria-label={editorTitle()}
         rows={Math.min(28, text.split("\n").length + 2)}
         value={text}
         aria-invalid={Boolean(error)}
@@ -176,7 +182,7 @@ const breakable = (path: string): Content =>
     </span>
   ));
 
-function Comparison({ properties }: Document): VNode {
+function Comparison({ properties, canEdit }: Document & { canEdit: boolean }): VNode {
   const [desired, reported] = [
     new Map(leaves(withoutMetadata(properties.desired))),
     new Map(leaves(withoutMetadata(properties.reported))),
@@ -197,7 +203,9 @@ function Comparison({ properties }: Document): VNode {
     <Table
       label="Properties"
       rows={{ data: [...new Set([...desired.keys(), ...reported.keys()])].sort() }}
-      empty={<Empty title="No properties yet">Set desired ones here. Reported ones come from the device.</Empty>}
+      empty={
+        <Empty title="No properties yet">{canEdit && "Set desired ones here. "}Reported ones come from the device.</Empty>
+      }
       columns={[
         ["Property", breakable, "wrap"],
         ["Desired", (path) => code(cell(desired.get(path))), "wrap"],
@@ -213,7 +221,7 @@ export function Twin(subject: Subject): Content {
   const { data, error } = useLoad(route, () => apiExact<Document>(route), 1000);
   if (!data) return <ErrorNotice error={error} />;
   const { desired, reported } = data.properties;
-  const canEdit = may("write-twins");
+  const canEdit = mayOwn("write-twins", subject.id);
   return (
     <div class="split even">
       <Card
@@ -221,15 +229,18 @@ export function Twin(subject: Subject): Content {
         note={`Desired version ${desired.$version}, reported ${reported.$version}`}
         actions={copyButton("Copy twin", () => pretty(data))}
       >
-        <Comparison {...data} />
+        <Comparison {...data} canEdit={canEdit} />
       </Card>
-      <Card title="Tags and desired properties" note={canEdit ? "Only what you change is sent" : "Read-only"}>
-        {canEdit ? (
+      {canEdit && (
+        <Card title={editorTitle()} note="Only what you change is sent">
           <Editor twin={data} {...subject} />
-        ) : (
-          <pre>{pretty({ tags: data.tags, desired: withoutMetadata(desired) })}</pre>
-        )}
-      </Card>
+        </Card>
+      )}
+      {!may("write-twins") && (
+        <Card title={canEdit ? "Tags" : "Tags and desired properties"} note="Read-only">
+          <pre>{pretty(canEdit ? data.tags : { tags: data.tags, desired: withoutMetadata(desired) })}</pre>
+        </Card>
+      )}
     </div>
   );
 }

@@ -2,6 +2,7 @@
 import { queryPage, quote } from "../../core/http";
 import { useLoad } from "../../core/load";
 import { linkWith } from "../../core/location";
+import { may } from "../../core/session";
 import type { Content } from "../../parts/layout";
 import { code } from "../../parts/values";
 
@@ -67,7 +68,7 @@ export function NumericTextHint({ condition }: { condition: string }): Content {
         {code(data.path)} holds numbers as text, and text never matches a number.{" "}
         {data.condition && <a href={linkWith({ q: data.condition })}>Search for the matching texts</a>}
         {data.condition && ". "}
-        {/^tags/i.test(data.path) && (
+        {may("write-devices") && /^tags/i.test(data.path) && (
           <>To store numbers, import the devices again with the column named {code(`${data.path}:json`)}.</>
         )}
       </>

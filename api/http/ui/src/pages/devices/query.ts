@@ -1,4 +1,5 @@
 // The queries behind the list of devices.
+import { isCustomer } from "../../core/customers";
 import { Failure, type Page, PAGE_SIZE, page, queryPage, quote, send } from "../../core/http";
 import { parseExact } from "../../core/json";
 import type { Place } from "../../core/location";
@@ -96,7 +97,10 @@ const isByPrefix = ({ q = "", filter, anywhere }: Params): boolean =>
 
 /** Returns whether the list is in one order across its pages. `devices` is the size of the hub, if that is known. */
 export const isOrdered = (params: Params, paths: string[], devices?: number | null): boolean =>
-  Boolean(sortKey(params, paths)) || isByPrefix(params) || (devices ?? Infinity) <= MOST_ORDERED_DEVICES;
+  Boolean(sortKey(params, paths)) ||
+  isByPrefix(params) ||
+  isCustomer() ||
+  (devices ?? Infinity) <= MOST_ORDERED_DEVICES;
 
 /** The hub orders text character by character. Matches that fit in one response are sorted again, with 2 before 10. */
 async function naturalPage(query: string, column: string, isDescending: boolean, cursor: string): Promise<Page<Row>> {

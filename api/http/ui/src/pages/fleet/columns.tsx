@@ -107,10 +107,11 @@ export function alarmCount(row?: FleetDevice, alarms: Alarm[] = []): Content {
   );
 }
 
-const invalidMark = (name: string, { invalidTime, invalidCause }: FleetValue): Content =>
-  invalidTime && (
-    <small class="invalid warn" title={`At ${clock(invalidTime)}, ${measurementIn(name)} ${invalidCause}`}>
-      A newer reading is invalid
+/** Says that the newest reading of a measurement is not the value that is shown as the latest. */
+export const invalidMark = (name: string, latest?: FleetValue, sensor?: string | null): Content =>
+  latest?.invalidTime && (
+    <small class="invalid warn" title={`At ${clock(latest.invalidTime)}, ${name} ${latest.invalidCause}`}>
+      A newer reading{sensor && ` of ${sensor}`} is invalid
     </small>
   );
 
@@ -131,7 +132,7 @@ function valueCell(row: FleetDevice, name: string, alarms: Alarm[]): Content {
         {displayValue(name, latest.value)}
       </b>{" "}
       <small>{soft(["· ", ago(latest.time)])}</small>
-      {invalidMark(name, latest)}
+      {invalidMark(measurementIn(name) ?? name, latest)}
     </>
   );
 }

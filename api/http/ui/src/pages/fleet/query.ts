@@ -1,4 +1,5 @@
 // The requests behind the Fleet page.
+import { mayOwn } from "../../core/customers";
 import { saveCsv } from "../../core/download";
 import { measurementIn } from "../../core/field-name";
 import { plural } from "../../core/format";
@@ -7,7 +8,6 @@ import { useLoad } from "../../core/load";
 import { encode, type Params, withParams } from "../../core/location";
 import { columnTitle } from "../../core/measurements";
 import { SECOND } from "../../core/scale";
-import { may } from "../../core/session";
 import { notify } from "../../parts/overlay";
 import type { FleetDevice, FleetPage, FleetValue } from "../../schemas";
 
@@ -18,7 +18,7 @@ const LARGEST_PAGE = 1000;
 const PATIENCE_MS = 60 * SECOND;
 const COLUMNS = ["deviceId", "lastMessageTime", "openAlarms", "criticalAlarms", "unacknowledgedAlarms"] as const;
 
-export const mayReadFleet = (): boolean => may("read-events") && may("read-twins");
+export const mayReadFleet = (): boolean => mayOwn("read-events") && mayOwn("read-twins");
 
 /** The `field` of the query may also name measurements. */
 export function readFleet({ field, ...query }: Params): Promise<FleetPage> {
