@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, afterEach, before, test } = require("node:test");
-const { launch, openTab } = require("../../tests/browser/browser");
+const { auditBothWidths, launch, openTab, shows } = require("../../tests/browser/browser");
 const { Commands } = require("../../tests/browser/commands");
 const { submit } = require("../../tests/browser/dialog");
 const { Hub, until } = require("../../tests/browser/hub");
@@ -71,6 +71,14 @@ async function signIn(user) {
 
 const isSignedIn = (tab) => tab.getByRole("button", { name: "Sign out" }).waitFor();
 
+async function openGrantForm() {
+  const owner = await openTab(browser);
+  await owner.goto(await commands.asOwner("dashboard"));
+  await owner.getByRole("link", { name: "Access", exact: true }).click();
+  await owner.push("Grant role");
+  return owner;
+}
+
 const login = (user) =>
   commands.login(async (link) => {
     const tab = await openTab(browser, { ignoreHTTPSErrors: true });
@@ -95,10 +103,7 @@ test("a role that is granted on the page Access lets a user work, until it is re
   await keycloak.addUser("edith", ["/fitters"]);
   await (await signIn("edith")).sees("has no role");
 
-  const owner = await openTab(browser);
-  await owner.goto(await commands.asOwner("dashboard"));
-  await owner.getByRole("link", { name: "Access", exact: true }).click();
-  await owner.push("Grant role");
+  const owner = await openGrantForm();
   await submit(owner, "Grant", { Role: "registry-contributor", Issuer: "staff", Group: "/fitters" });
 
   const tab = await signIn("edith");
@@ -116,6 +121,26 @@ test("a role that is granted on the page Access lets a user work, until it is re
   await (await signIn("edith")).sees("has no role");
   // The next test continues with this login.
   await login("ada");
+});
+
+test("a grant that is limited on the page Access gives a user the customer's dashboard", async () => {
+  await keycloak.addUser("wile", ["/acme"]);
+  for (const [id, customer] of Object.entries({ anvil: "acme", reactor: "globex" })) {
+    await hub.register(id);
+    await hub.call("PATCH", `/twins/${id}`, { tags: { customer } });
+  }
+  const owner = await openGrantForm();
+  await submit(owner, "Grant", { Role: "twin-contributor", "Applies to": "limited", Customers: "acme", Group: "/acme" });
+  await owner.sees("The role is granted for 1 device");
+
+  const tab = await signIn("wile");
+  await shows(tab.locator("header .customers"), ["acme"]);
+  await shows(tab.locator("h1"), ["Fleet values"]);
+  await shows(tab.locator("aside nav a"), ["Devices", "Fleet values", "Reports", "Alarms"]);
+  await shows(tab.locator("tbody .id"), ["anvil"]);
+  await tab.getByRole("link", { name: "anvil" }).click();
+  await shows(tab.locator(".tabs a"), ["Summary", "Telemetry", "Alarms", "Twin"]);
+  await auditBothWidths(tab, "a customer's device");
 });
 
 test("a block of a user name warns and names the subject, whose block ends both sign-ins", async () => {

@@ -81,6 +81,8 @@ async function addAccess(hub, provider) {
     clientId: "6e74172b-be56-4843-9ff4-e66a39bb12e3",
   });
   await hub.call("POST", "/admin/roles", { role: "registry-contributor", issuer, group: `/logistics/${NAME}` });
+  const customers = [NAME, "acme"];
+  await hub.call("POST", "/admin/roles", { role: "twin-contributor", issuer, group: `/customers/${NAME}`, customers });
   await hub.call("POST", "/admin/blocked-users", { issuer, subject: "AAAAAAAAAAAAAAAAAAAAAIkzqFVrSaSaFHy782bbtaQ" });
 }
 

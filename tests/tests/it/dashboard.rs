@@ -2,7 +2,7 @@
 //! at 127.0.84.1, because they kill a node. The scenarios of `single_sign_on.js` use a cluster at 127.0.84.11, and
 //! those of `other_providers.js` one at 127.0.84.61. Those of `fleet.js` need an empty hub, at 127.0.84.101,
 //! and those of `mixed_fleet.js` another, at 127.0.84.111. `edits.js`, `layout.js` and `endpoints.js` use 127.0.84.121,
-//! 127.0.84.131 and 127.0.84.141.
+//! 127.0.84.131 and 127.0.84.141, and `customers.js` uses 127.0.84.151.
 
 use std::path::Path;
 use std::process::Command;
@@ -80,6 +80,12 @@ fn the_layout_holds_long_values_at_both_widths() {
 fn the_forms_create_endpoints_that_deliver() {
     let last = "every kind of the form has a server";
     run_scenarios("endpoints.js", "it-dashboard-endpoints", &[], last);
+}
+
+#[test]
+fn the_customers_see_only_their_own_devices() {
+    let last = "a handover takes the device";
+    run_scenarios("customers.js", "it-dashboard-customers", &[], last);
 }
 
 #[test]
