@@ -14,6 +14,7 @@ mod certificates;
 mod configurations;
 mod connection;
 mod credential;
+mod customers;
 mod deployments;
 mod desired;
 pub(crate) mod device;

@@ -8,7 +8,7 @@
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 60 and 24) and may answer under `[0]`. The leaders' tags `[0]`, `[28, 9]`,
+//! tag (the next are 61 and 24) and may answer under `[0]`. The leaders' tags `[0]`, `[28, 9]`,
 //! `[30, 23]` and `[30, 29]` are reserved. No message names its hub: the cluster layer carries that.
 //!
 //! A request that the previous release does not know names its level after the retry rule.
@@ -60,6 +60,7 @@ use roost_model::alarm::{
     AlarmCounts, AlarmRecord, AlarmRefusal, CoverageCounts, DryRun, DryRunFindings,
     HistoryPosition, PastAlarm, UnjudgedDevice, ValueCause,
 };
+use roost_model::customer::OwnDevices;
 use roost_model::device_stream::StreamSummary;
 use roost_model::document::{AppliedConfiguration, ConfigurationCounts};
 use roost_model::feed::FeedPage;
@@ -258,6 +259,7 @@ request::requests! {
         PreviewMeasurement [53] -> [0] MeasurementPreview, AtLeader, Always;
         PreviewDecoder [58] -> [0] DecoderPreview, AtLeader, Always, roost_model::Level::V0_8;
         ComputeReport [59] -> [0] Report, AtLeader, Always, roost_model::Level::V0_8;
+        ReadOwnDevices [60] -> [0] OwnDevices, AtLeader, Always, roost_model::Level::V0_8;
     }
     kafka {
         CoordinateGroup [49] -> [0] Result<GroupResponse, GroupError>, AtLeader, If(Self::is_idempotent);

@@ -7,6 +7,7 @@
 //! tunnels: connections through `roost tunnel` at each node to `roost agent`, with an invariant of their own
 //! alarms: sensors that cross a threshold with every reading, one of them muted, with an invariant of its own
 //! certificates: devices that enroll and renew, and are then revoked, deleted or replaced
+//! customers: a device that is handed back and forth, whose owner sees only its own messages
 //! archive: a continuous backup, which must restore the hub's final rows
 //! nemesis: find the busiest node, kill -9, wait for progress, restart it, wait for balanced leaders
 //! ```
@@ -22,6 +23,7 @@ mod calm;
 mod certificates;
 mod coverage;
 mod crew;
+mod customers;
 mod device;
 mod evidence;
 mod history;
@@ -60,6 +62,7 @@ use crate::load::Pace;
 use alarms::Alarms;
 use archive::Archive;
 use certificates::Certificates;
+use customers::Handovers;
 use nemesis::Nemesis;
 use tunnel::Tunnels;
 
@@ -103,6 +106,7 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyho
     tunnels.wait_for_progress(WAIT_TIMEOUT).await?;
     let alarms = Alarms::start(&fleet, NODES).await?;
     let certificates = Certificates::start(&fleet, NODES).await?;
+    let handovers = Handovers::start(&fleet, NODES).await?;
     let archive = Archive::start(&fleet).await?;
     let mut nemesis = Nemesis::new(fleet, plan.hasty);
     let mut hits = Vec::new();
@@ -116,10 +120,12 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyho
     work.until_covered(minimum, min_acked).await?;
     let alarm_violation = alarms.finish().await?;
     let certificate_violation = certificates.finish().await;
+    let handover_violation = handovers.finish().await;
     let exemptions = hits.iter().map(Hit::exemption).collect();
     let mut done = work.finish(&nemesis.fleet, 1, hits, exemptions).await?;
     done.report.add_violations(alarm_violation);
     done.report.add_violations(certificate_violation);
+    done.report.add_violations(handover_violation);
     tunnels.add_to(&mut done.report);
     archive.compare(&mut done.report).await?;
     for (number, hit) in (1..).zip(done.report.hits.clone()) {

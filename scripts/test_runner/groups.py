@@ -17,6 +17,8 @@ PUSH_SPAN = 6 * 3600
 MAX_CHANGED = 3
 # .ci/run always adds this group.
 ALWAYS_IN_CI = "upgrade"
+# It never chooses this one, because `make setup` installs neither a JDK nor Maven.
+NEVER_IN_CI = "keycloak"
 # The releases that the tests of chaos/tests/chaos run.
 PREVIOUS_RELEASE = "0.7.0"
 RELEASE_BELOW_FLOOR = "0.6.0"
@@ -42,7 +44,7 @@ GROUPS = {
     "keycloak": Group(
         "single sign-on with Keycloak; needs a JDK and Maven",
         "keycloak",
-        "tests/clients/keycloak/ examples/keycloak/ api/http/src/route/oidc api/http/ui/src/pages/access/users",
+        "",
     ),
     "guides": Group(
         "the guides, the examples and the demo",
@@ -124,7 +126,8 @@ def releases(names: list[str]) -> list[str]:
 def optional_in_ci(*, has_binaries: bool) -> list[str]:
     """Returns the groups that CI chooses from. Unless it can unpack releases, it has time to build only one."""
     built = set(GROUPS[ALWAYS_IN_CI].releases)
-    return [name for name in GROUPS if name != ALWAYS_IN_CI and (has_binaries or built >= {*GROUPS[name].releases})]
+    names = [name for name in GROUPS if name not in (ALWAYS_IN_CI, NEVER_IN_CI)]
+    return [name for name in names if has_binaries or built >= {*GROUPS[name].releases}]
 
 
 def select(names: list[str], changed: list[str], turn: int) -> list[str]:

@@ -1,6 +1,7 @@
 //! Binds work to the [credential](roost_model::credential) that requested it.
 
 use roost_model::credential::ServiceCredential;
+use roost_model::customer::CustomerRights;
 use roost_model::{Action, Actions, Level, Permissions};
 
 use super::HubClient;
@@ -17,6 +18,18 @@ impl HubClient {
         needed: Actions,
     ) -> Result<Permissions, HubError> {
         self.context.revalidate_service(credential, needed)
+    }
+
+    /// Returns the current roles of a credential that are limited to customers. The caller must have revalidated it.
+    pub fn customer_rights(&self, credential: &ServiceCredential) -> CustomerRights {
+        match credential {
+            ServiceCredential::User(user) => self.user_directory().customer_rights(user),
+            ServiceCredential::Policy { name, .. } => {
+                let is_allowed = self.context.access().service_policies.allows(name);
+                let policy = self.limited_policy(name).filter(|_| is_allowed);
+                policy.map(|it| it.rights()).unwrap_or_default()
+            }
+        }
     }
 
     /// Returns whether policies lack the indirect access that their permissions gave them in release 0.7. Until the

@@ -17,6 +17,7 @@ mod slices;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use roost_model::customer::Customers;
 use roost_model::query::{Output, Program, Query, Source};
 use roost_model::{ErrorCode, Identity, PartitionId};
 use tokio::sync::Semaphore;
@@ -69,6 +70,8 @@ struct RunningQuery<'a> {
     partitions: Vec<PartitionId>,
     /// The maximum number of rows in this page.
     limit: usize,
+    /// Whether the caller must not learn the ids of devices that do not match.
+    is_limited: bool,
     /// Dropped when the caller stops waiting, which cancels local work.
     cancel_guard: CancelOnDrop,
     /// Limits concurrent slices, other than the first of each partition.
@@ -90,9 +93,33 @@ impl HubClient {
         limit: u32,
         continuation: Option<&str>,
     ) -> Result<QueryPage, HubError> {
+        self.query_for(None, text, limit, continuation).await
+    }
+
+    /// Like [`HubClient::query`], over only the devices of `customers`, if those are given.
+    ///
+    /// # Errors
+    /// Also 401002 if a query for customers has another source than `devices`.
+    pub async fn query_for(
+        &self,
+        customers: Option<&Customers>,
+        text: &str,
+        limit: u32,
+        continuation: Option<&str>,
+    ) -> Result<QueryPage, HubError> {
         // Normalize names, because leaders read the text in its stored form.
-        let (query, normalized) = Query::parse_and_spell(text)
+        let (mut query, mut normalized) = Query::parse_and_spell(text)
             .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
+        if let Some(customers) = customers {
+            if query.source != Source::Devices {
+                let reason = format!(
+                    "your access is limited to the devices of {customers}, so you can only query FROM devices"
+                );
+                return Err(HubError::new(ErrorCode::IotHubUnauthorizedAccess, reason));
+            }
+            query = customers.restrict(query);
+            normalized = query.to_string();
+        }
         let program = Program::compile(&query);
         let scope = continuation::scope(self.context.hub.id(), text);
         let from = continuation
@@ -111,6 +138,7 @@ impl HubClient {
             text: &normalized,
             program,
             limit,
+            is_limited: customers.is_some(),
             cancel_guard: CancelOnDrop::default(),
             follow_up_permits: Semaphore::new(self.follow_up_concurrency(&partitions)),
             partitions,

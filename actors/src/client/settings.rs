@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use roost_model::document::SettingsSection;
+use roost_model::document::{LimitedPolicy, SettingsSection};
 use roost_model::routing::HubRouting;
 use roost_model::{ETag, HubConfiguration, SharedAccessPolicy};
 
@@ -30,7 +30,7 @@ impl HubClient {
         self.context.section()
     }
 
-    /// Returns all policies, sorted by name.
+    /// Returns all policies for the whole hub, sorted by name.
     pub fn policies(&self) -> Vec<SharedAccessPolicy> {
         let settings = self.context.settings().into_iter();
         settings
@@ -41,6 +41,11 @@ impl HubClient {
     /// Looks up a shared access policy by name.
     pub fn policy(&self, name: &str) -> Option<SharedAccessPolicy> {
         self.context.settings()?.policies.get(name).cloned()
+    }
+
+    /// Looks up a policy that is limited to customers.
+    pub fn limited_policy(&self, name: &str) -> Option<LimitedPolicy> {
+        self.context.limited_policy(name)
     }
 
     /// Returns the routing configuration and its version.

@@ -126,11 +126,11 @@ impl AlarmDuty {
             }
             last_step = now;
             let started_at = Instant::now();
-            let mutes = leadership.context.stored();
+            let (mutes, level) = (leadership.context.stored(), leadership.level());
             let changes;
             (changes, monitor) = leadership
                 .read(move |_| {
-                    monitor.configure(mutes, now);
+                    monitor.configure(mutes, level, now);
                     Ok((monitor.step(now)?, monitor))
                 })
                 .await?;
@@ -208,6 +208,9 @@ impl ServeAtLeader for ReadPastAlarms {
 impl ServeAtLeader for ReadPastAlarmsByPrefix {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let Self(request, prefix) = self;
+        leadership
+            .use_customer_index(request.customers.get())
+            .await?;
         leadership.barrier().await?;
         leadership
             .read(move |reader| {
@@ -215,6 +218,7 @@ impl ServeAtLeader for ReadPastAlarmsByPrefix {
                 reader.past_alarms(
                     request.rule.as_deref(),
                     devices,
+                    request.customers.get(),
                     request.before,
                     request.limit as usize,
                 )

@@ -45,6 +45,9 @@ pub(super) async fn expire_cache(leadership: Leadership) {
 
 impl ServeAtLeader for ReadSensors {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership
+            .use_customer_index(self.0.customers.get())
+            .await?;
         let deadline = Instant::now() + READ_TIME;
         let mut page = with_table(leadership, move |table, reader, now| {
             table.query(reader, (&self.0, &self.1), now, &|| {

@@ -51,6 +51,7 @@ async fn compute(leadership: &Leadership, request: ComputeReport) -> Result<Repo
         .acquire()
         .await;
     leadership.barrier().await?;
+    leadership.use_customer_index(query.customers.get()).await?;
     let former: FormerPartitions = leadership.context.stored();
     let (count, from) = (leadership.context.partition_count(), query.arrivals().start);
     let gaps = leadership.read(Reader::gaps_from_start).await?;

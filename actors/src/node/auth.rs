@@ -7,6 +7,7 @@ pub(crate) mod stranger;
 use std::time::Duration;
 
 use roost_cluster::HubSettings;
+use roost_model::document::LimitedPolicy;
 use roost_model::identity::EDGE_HUB;
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, Authentication, CertificateChain, CertificateError, DeviceId,
@@ -147,12 +148,13 @@ pub fn gateway_of(credential: &Credential, identity: &Identity) -> Option<Device
 }
 
 /// Verifies that a policy's token covers `resource` and has the `needed` permissions. Returns the policy and the
-/// fingerprint of the signing key.
+/// fingerprint of the signing key. `limited` is the policy that the token names, if that is limited to customers.
 ///
 /// # Errors
 /// The [`AuthError`] of the first check that fails.
 pub fn verify_policy<'a>(
     settings: &'a HubSettings,
+    limited: Option<&'a LimitedPolicy>,
     token: &str,
     resource: &[&str],
     needed: Permissions,
@@ -160,7 +162,10 @@ pub fn verify_policy<'a>(
 ) -> Result<(&'a SharedAccessPolicy, KeyFingerprint), AuthError> {
     let token = parse(token, now)?;
     covers(settings, &token, resource)?;
-    let (policy, key) = signed_by_policy(settings, &token)?;
+    let (policy, key) = match limited {
+        Some(LimitedPolicy { signer, .. }) => (signer, signed_by_one_of(&token, signer.keys())?),
+        None => signed_by_policy(settings, &token)?,
+    };
     check_permission(policy, needed)?;
     Ok((policy, key.fingerprint()))
 }

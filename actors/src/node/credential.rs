@@ -1,7 +1,7 @@
 //! Revalidates [recorded credentials](roost_model::credential) against the hub's settings.
 
 use roost_model::credential::{DeviceCredential, ServiceCredential};
-use roost_model::document::{DocumentKind, Issuance};
+use roost_model::document::{DocumentKey, DocumentKind, Issuance, LimitedPolicy};
 use roost_model::x509::IssuedCertificate;
 use roost_model::{Actions, ErrorCode, Permissions, Timestamp};
 
@@ -25,6 +25,15 @@ impl Context {
         (issuers, last_expiry)
     }
 
+    /// Returns a policy that is limited to customers. One for the whole hub with the same name would hide it.
+    pub(crate) fn limited_policy(&self, name: &str) -> Option<LimitedPolicy> {
+        if self.settings()?.policies.contains_key(name) {
+            return None;
+        }
+        let (meta, key) = (self.meta_state(), DocumentKey::of::<LimitedPolicy>(name));
+        meta.document(self.hub.id(), &key)?.read().ok()
+    }
+
     /// Returns the credential's current permissions. Fails if it is revoked or has lost one of `needed`.
     pub(crate) fn revalidate_service(
         &self,
@@ -42,9 +51,10 @@ impl Context {
                         "access.service_policies excludes the policy {name}"
                     )));
                 }
-                settings
-                    .policies
-                    .get(name)
+                let limited = self.limited_policy(name).map(|it| it.signer);
+                limited
+                    .as_ref()
+                    .or(settings.policies.get(name))
                     .filter(|policy| {
                         policy
                             .keys()

@@ -2,6 +2,8 @@
 
 use bincode::{Decode, Encode};
 use roost_model::alarm::{AlarmFilter, HistoryPosition};
+use roost_model::codec::Extension;
+use roost_model::customer::Customers;
 use roost_model::document::AlarmRule;
 use roost_model::page::PageRange;
 use roost_model::telemetry::Measurement;
@@ -18,6 +20,8 @@ pub struct ReadLastMessages(pub Vec<DeviceId>);
 /// Reads a partition's newest past alarms that precede `before`.
 #[derive(Debug, Clone, Encode, Decode)]
 pub struct ReadPastAlarms {
+    /// As in an [`AlarmFilter`].
+    pub customers: Extension<Customers>,
     pub rule: Option<String>,
     pub device: Option<DeviceId>,
     pub before: Option<HistoryPosition>,

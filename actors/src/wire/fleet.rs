@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use roost_model::ETag;
 use roost_model::body::Decoder;
+use roost_model::customer::Customers;
 use roost_model::telemetry::{FleetQuery, Measurement, PreviewQuery, ReadingQuery};
+use roost_model::{DeviceId, ETag};
 
 /// Reads a partition's page of the fleet's table, with a row for each sensor of these measurements.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -22,6 +23,10 @@ pub struct ListVaryingFields(pub FleetQuery);
 /// Tries a decoder on a sample of a partition's devices.
 #[derive(Debug, Clone, Encode, Decode)]
 pub struct PreviewDecoder(pub Box<Decoder>);
+
+/// Reads which of some devices belong to these customers.
+#[derive(Debug, Clone, Encode, Decode)]
+pub struct ReadOwnDevices(pub Customers, pub Vec<DeviceId>);
 
 /// Computes a partition's part of a report.
 #[derive(Debug, Clone, Encode, Decode)]

@@ -179,7 +179,10 @@ impl Record {
     /// Records the authenticated caller: a policy, a user, or the device in the path.
     pub(crate) fn set_caller(request: &HttpRequest, principal: Option<&Principal>, device: &str) {
         let by = match principal {
-            Some(principal) => caller_name(principal),
+            Some(principal) => match principal.customers() {
+                Some(customers) => customers.attribute(&caller_name(principal)),
+                None => caller_name(principal),
+            },
             None => format!("device {}", shortened(device)),
         };
         update_record(request, |record| record.by = Some(by.clone()));

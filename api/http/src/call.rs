@@ -1,6 +1,7 @@
 //! A handler's view of its request: hub, caller, parameters and body.
 
 mod caller;
+mod customers;
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use roost_actors::client::HubClient;
 use roost_cluster::Cluster;
 use roost_edge::client_exceptions::http::HttpClient;
 use roost_edge::{Credential, Edge, Principal};
+use roost_model::customer::OwnDevices;
 use roost_model::pool::SharedPool;
 use roost_model::{
     Action, Actions, DeviceId, ErrorCode, HubName, Identity, ModuleId, PartitionId, SasToken,
@@ -42,6 +44,8 @@ pub(crate) struct Call {
     pub(crate) query: Query,
     /// The authenticated caller; `None` on routes that check the credential later.
     pub(crate) principal: Option<Principal>,
+    /// The devices that the guard has checked for a request that is limited to customers.
+    pub(crate) own: OwnDevices,
     /// How to treat unknown fields in the body. They are rejected unless the route overrides this.
     pub(crate) unknown_fields: UnknownFields,
     /// The limit that the route declares for the body. Without one, the body cannot be read.
@@ -90,6 +94,7 @@ impl Call {
             params,
             query,
             principal,
+            own: OwnDevices::new(),
             device_check: None,
             granted: Cell::new(Actions::NONE),
             edge,
@@ -120,6 +125,7 @@ impl Call {
         Caller {
             edge: self.edge().clone(),
             principal,
+            own: self.own.clone(),
             is_served_while_demoted,
         }
     }
@@ -141,7 +147,7 @@ impl Call {
         if is_allowed {
             self.grant(action);
         }
-        is_allowed
+        is_allowed || self.may_read_own(action)
     }
 
     fn grant(&self, action: Action) {
@@ -154,6 +160,9 @@ impl Call {
         if let Some(principal) = &mut self.principal {
             principal.rely_on(self.granted.get());
             self.edge.reauthorize(principal)?;
+        }
+        if !self.own.is_empty() {
+            Box::pin(self.caller().check_own_devices()).await?;
         }
         match self.device_check.take() {
             Some(check) => check.await,
@@ -169,7 +178,9 @@ impl Call {
             let text = format!("this needs {}", action.requirement());
             return Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text));
         };
-        principal.check(action)?;
+        if !self.may_read_own(action) {
+            principal.check(action)?;
+        }
         self.grant(action);
         Ok(())
     }
@@ -185,7 +196,7 @@ impl Call {
         })
     }
 
-    /// Checks that the caller may read the telemetry of all devices. `what` names the request in the error.
+    /// Checks that the caller may read the telemetry of all devices that the request covers. `what` names the request in the error.
     pub(crate) fn require_all_events(&self, what: &str) -> Result<(), ApiError> {
         if !self.covers_hub() {
             let text = format!(

@@ -1,5 +1,6 @@
 //! Routes a request, selects its hub, authorizes the caller and runs the handler.
 
+mod customers;
 mod expiry;
 mod guard;
 mod site;
@@ -125,7 +126,6 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
     // A long poll waits at its caller's request, and ends when the token expires.
     let is_long_poll = found.route.query.contains(&"wait")
         && matches!(query.get("wait"), Ok(Some(seconds)) if seconds != "0");
-    let handler = found.route.handler;
     let device = (found.route.access == Access::Device).then(|| identity(&found.params));
     let device_check = device_check(&request, &found, &edge);
     let is_gated = kind.is_some() && !request.extensions().contains::<ServedWhileDemoted>();
@@ -148,16 +148,18 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
     call.device_check = device_check;
     call.unknown_fields = found.route.unknown_fields();
     call.size = found.route.bounds().map(|bounds| bounds.size);
-    let outcome = handler(call).await.map_err(|mut error| {
-        if is_gated {
-            error = site::excuse_failover(error, found.route, &edge);
-        }
-        if is_long_poll {
-            token.explain(error, &edge)
-        } else {
-            explain(error)
-        }
-    });
+    let outcome = customers::handle(call, found.route)
+        .await
+        .map_err(|mut error| {
+            if is_gated {
+                error = site::excuse_failover(error, found.route, &edge);
+            }
+            if is_long_poll {
+                token.explain(error, &edge)
+            } else {
+                explain(error)
+            }
+        });
     if let Some(Some(device)) = device {
         record_outcome(&edge, &device, &outcome);
     }

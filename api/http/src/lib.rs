@@ -44,6 +44,7 @@ mod probes;
 mod query;
 mod readiness;
 mod reading;
+mod request_counts;
 mod respond;
 mod rights;
 mod route;

@@ -1,6 +1,7 @@
 //! Builds the responses of handlers.
 
 mod array;
+mod permit;
 
 use actix_web::HttpResponse;
 use actix_web::ResponseError as _;
@@ -11,6 +12,7 @@ use roost_model::ErrorCode;
 use serde::Serialize;
 
 pub(crate) use self::array::array;
+pub(crate) use self::permit::with_permit;
 use crate::error::{ApiError, ERROR_CODE_HEADER, JSON, REQUEST_ID_HEADER};
 use crate::observe::ExpectedErrorStatus;
 use crate::offload;

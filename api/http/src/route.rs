@@ -62,7 +62,7 @@ mod twin_query;
 mod web_socket;
 mod whoami;
 
-pub(crate) use self::row::{Access, Route};
+pub(crate) use self::row::{Access, Reach, Route};
 
 /// Returns the rows of all tables.
 pub(crate) fn all() -> impl Iterator<Item = &'static Route> {

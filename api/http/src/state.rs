@@ -9,6 +9,7 @@ use roost_monitor::Monitor;
 use tokio_util::sync::CancellationToken;
 
 use crate::body::BodyLimits;
+use crate::request_counts::RequestCounts;
 use crate::{Admin, HttpConfig, WebSocketTunnels};
 
 /// The number of buffered imports that a listener holds for one hub. All hubs together may have twice as many.
@@ -39,6 +40,7 @@ pub(crate) struct Shared {
     pub(crate) body: BodyLimits,
     /// The slots for imports whose bodies are held in memory.
     pub(crate) buffered_imports: SharedPool,
+    pub(crate) limited_requests: RequestCounts,
     pub(crate) monitor: Monitor,
     /// Fires when the server is to stop: long polls return, and streams end.
     pub(crate) shutdown: CancellationToken,
@@ -54,6 +56,7 @@ impl Shared {
             state,
             body,
             buffered_imports: SharedPool::new(MAX_BUFFERED_IMPORTS),
+            limited_requests: RequestCounts::default(),
             monitor: Monitor::default(),
             shutdown,
         }

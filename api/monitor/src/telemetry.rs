@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::{try_join, try_join_all};
 use roost_actors::{HubClient, ReadFrom, StoredEvent};
 use roost_admin::monitor::StreamPosition;
+use roost_model::customer::{OwnDevices, Ownership};
 use roost_model::document::FormerPartitions;
 use roost_model::event::EventKind;
 use roost_model::telemetry::EventQuery;
@@ -38,6 +39,8 @@ const EVENT_OVERHEAD_BYTES: usize = 256;
 pub struct TelemetryFilter {
     /// The devices to match, including their modules.
     pub devices: BTreeSet<DeviceId>,
+    /// For a customer: the same devices, whose events from before their present ownership do not match.
+    pub own: OwnDevices,
     pub sources: BTreeSet<MessageSource>,
     pub partitions: BTreeSet<PartitionId>,
     /// A case-insensitive substring to find in the body, or in an application property written as `name=value`.
@@ -201,7 +204,12 @@ impl TelemetryFilter {
         // The key is the device's id. For a module, it is followed by a zero byte and the module's id.
         let device = record.identity_key().split(|byte| *byte == 0).next();
         let is_device = |id: &DeviceId| Some(id.as_str().as_bytes()) == device;
+        let is_earlier = |(id, own): (&DeviceId, &Ownership)| {
+            is_device(id)
+                && (event.stored.enqueued_at < own.start() || record.generation() < own.generation)
+        };
         is_selected(kinds, &record.kind())
+            && !self.own.iter().any(is_earlier)
             && (self.devices.is_empty() || self.devices.iter().any(is_device))
             && self
                 .text

@@ -10,6 +10,7 @@ use roost_model::query::{QueryText, Source};
 use roost_model::telemetry::{FleetPage, FleetQuery, ReadingQuery, Report, SensorRow};
 use roost_model::{ErrorCode, Identity, Level};
 
+use crate::customers::CustomersExt as _;
 use crate::measurements::MeasurementsExt as _;
 
 /// The latest values and the readings of many devices.
@@ -61,6 +62,10 @@ pub impl HubClient {
         query.devices.sort();
         let mut partitions =
             BTreeSet::from_iter(self.partitions().filter(|_| query.devices.is_empty()));
+        if let Some(customers) = query.customers.get() {
+            self.require_own_devices(customers, query.devices.clone())
+                .await?;
+        }
         for device in &query.devices {
             self.identity(&Identity::device(device.clone())).await?;
             partitions.insert(self.partition_of_name(device.as_str()));

@@ -21,12 +21,16 @@ const SCAN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Queries over stored telemetry.
 #[ext(HistoryExt)]
 pub impl HubClient {
-    /// Returns queries for all telemetry of an identity that was acknowledged before the call, newest first: one for its
+    /// Returns queries for an identity's telemetry within `times`, as of the call, newest first: one for its
     /// partition, and one for each former partition that retains events from before a restore moved the identity.
     ///
     /// # Errors
     /// 404001 or 404010 if it is not registered.
-    async fn history_queries(&self, identity: &Identity) -> Result<Vec<EventQuery>, HubError> {
+    async fn history_queries(
+        &self,
+        identity: &Identity,
+        times: Range<Timestamp>,
+    ) -> Result<Vec<EventQuery>, HubError> {
         let partition = self.try_partition_of(identity)?;
         let read = ReadIdentity {
             identity: identity.clone(),
@@ -44,6 +48,7 @@ pub impl HubClient {
             let end = range.end.min(info.next_sequence);
             let mut query = EventQuery::of_identity(partition, identity, generation, end);
             query.sequences.start = range.start;
+            query.times = times.clone();
             query.sources = vec![MessageSource::Telemetry.name().to_owned()];
             queries.push(query);
         }
@@ -88,12 +93,16 @@ pub impl HubClient {
         Ok((events.collect(), scanned.summary))
     }
 
-    /// Returns the newest value of each field.
+    /// Returns the newest value of each field, within `times`.
     ///
     /// # Errors
     /// As [`HistoryExt::history_queries`] and [`HistoryExt::history_page`].
-    async fn history_latest(&self, identity: &Identity) -> Result<LatestValues, HubError> {
-        let queries = self.history_queries(identity).await?;
+    async fn history_latest(
+        &self,
+        identity: &Identity,
+        times: Range<Timestamp>,
+    ) -> Result<LatestValues, HubError> {
+        let queries = self.history_queries(identity, times).await?;
         let budget = self.section()?;
         let scanned = scan_all(
             self,
@@ -120,10 +129,7 @@ pub impl HubClient {
         times: Range<Timestamp>,
         series: Series,
     ) -> Result<(Series, ScanSummary), HubError> {
-        let mut queries = self.history_queries(identity).await?;
-        for query in &mut queries {
-            query.times = times.clone();
-        }
+        let queries = self.history_queries(identity, times).await?;
         let budget = self.section()?;
         let collector = Collector::ExactSeries(series.into());
         let scanned = scan_all(self, &queries, budget, collector).await?;

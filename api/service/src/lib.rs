@@ -12,6 +12,7 @@
 
 mod alarms;
 mod authorities;
+mod customers;
 mod device_configurations;
 mod files;
 mod fleet;

@@ -37,6 +37,10 @@ pub impl HubClient {
         draft: PolicyDraft,
         precondition: Precondition,
     ) -> Result<SharedAccessPolicy, HubError> {
+        if self.limited_policy(&draft.name).is_some() {
+            let reason = format!("the policy {} is limited to customers", draft.name);
+            return Err(HubError::new(ErrorCode::ArgumentInvalid, reason));
+        }
         let before = self.policy(&draft.name);
         // Compare-and-swap on the version read, or a key that was just replaced would come back.
         let precondition = match (&before, precondition) {
@@ -123,7 +127,7 @@ pub(crate) async fn change_access(
     .await
 }
 
-fn key_or_random(key: Option<SymmetricKey>) -> Result<SymmetricKey, HubError> {
+pub(crate) fn key_or_random(key: Option<SymmetricKey>) -> Result<SymmetricKey, HubError> {
     match key {
         Some(key) => Ok(key),
         None => Ok(random::symmetric_key()?),

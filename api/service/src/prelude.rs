@@ -5,6 +5,7 @@ pub use crate::alarms::handling::AlarmHandlingExt;
 pub use crate::alarms::records::AlarmRecordsExt;
 pub use crate::alarms::targets::AlarmTargetsExt;
 pub use crate::authorities::AuthoritiesExt;
+pub use crate::customers::CustomersExt;
 pub use crate::device_configurations::DeviceConfigurationsExt;
 pub use crate::files::FilesExt;
 pub use crate::files::backup::FileBackupExt;

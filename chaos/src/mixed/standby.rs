@@ -27,6 +27,7 @@ use tokio::time::{Instant, sleep};
 
 use super::alarms::Alarms;
 use super::certificates::Certificates;
+use super::customers::Handovers;
 use super::hit::Exemption;
 use super::report::{Report, record_failure};
 use super::tunnel::Tunnels;
@@ -76,6 +77,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     let tunnels = Tunnels::start(&sites.name, NODES).await?;
     let mut alarms = Alarms::start(&sites.name, NODES).await?;
     let certificates = Certificates::start(&sites.name, NODES).await?;
+    let handovers = Handovers::start(&sites.name, NODES).await?;
     sites.create_standby().await?;
     let probes = Probes::start(&sites).await?;
 
@@ -124,6 +126,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
 
     violations.extend(probes.finish(&sites, failovers).await?);
     violations.extend(certificates.finish().await);
+    violations.extend(handovers.finish().await);
     alarms.stop_device().await;
     let done = Box::pin(work.finish(&sites.name, 1, Vec::new(), exemptions)).await?;
     let mut report = done.report;

@@ -2,7 +2,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use reqwest::Method;
 use roost_model::Level;
+use serde_json::json;
 use tokio::time::Instant;
 
 use super::old_events::OldEvents;
@@ -262,6 +264,14 @@ impl Scenario {
             .err()
             .context("an upgrade was finished with nodes of two releases")?;
         ensure!(why.to_string().contains("release"), "{why}");
+        for node in 1..=NODES {
+            // The earlier release does not know the field, and this one waits for the upgrade.
+            let status = self.put_limited_policy(node).await?;
+            ensure!(
+                [400, 409].contains(&status),
+                "node {node} responded {status} to a limited policy"
+            );
+        }
         self.finish_step(
             format!("the upgrade cannot be finished: {}", why.to_string().trim()),
             &[],
@@ -281,8 +291,22 @@ impl Scenario {
             let raised = service.until_led("a higher level", WAIT_TIMEOUT, is_raised);
             raised.await.with_context(|| format!("node {node}"))?;
         }
+        let status = self.put_limited_policy(1).await?;
+        ensure!(
+            status == 201,
+            "the response to a limited policy is {status}"
+        );
         let what = output.trim().to_owned();
         self.finish_step(what, &[], begin).await
+    }
+
+    async fn put_limited_policy(&self, node: u64) -> anyhow::Result<u16> {
+        let request = self
+            .fleet
+            .service(node)?
+            .authorized(Method::PUT, "/admin/policies/portal");
+        let request = request.json(&json!({"roles": ["reader"], "customers": ["acme"]}));
+        Ok(request.send().await?.status().as_u16())
     }
 
     /// Checks that the earlier release refuses to start once the upgrade is finished. The node then restarts with the

@@ -50,7 +50,7 @@ class Groups(unittest.TestCase):
 
     def test_ci_adds_the_changed_groups_and_each_other_one_in_turn(self):
         names = groups.optional_in_ci(has_binaries=True)
-        self.assertCountEqual([groups.ALWAYS_IN_CI, *names], GROUPS)
+        self.assertCountEqual([groups.ALWAYS_IN_CI, groups.NEVER_IN_CI, *names], GROUPS)
         runs = [groups.select(names, ["api/http/ui/src/main.tsx"], turn) for turn in range(len(names) - 1)]
         self.assertCountEqual(runs, [["browser", name] for name in names if name != "browser"])
 

@@ -57,7 +57,7 @@ pub use file::{File, FileObjectStoreStatus, FilePage, FileReplicaStatus, FileRep
 pub use hub::{Ceiling, CeilingChanges, Ceilings, CreatedHub, HubReport, HubStatus, NewHub};
 pub use hub_move::{AcceptedMove, HubMove, MovePhase, MoveProgress};
 pub use login::MqttLogin;
-pub use policy::{Policy, PolicyDocument, PolicyRequest, PolicyUpdate};
+pub use policy::{PolicyDocument, PolicyRequest};
 pub use recovery::{HubRescue, RescuePlan, RescuedPartition, RestoredHub};
 pub use routing::{Endpoint, Enrichment, Route, RouteTestMessage, RouteTestResult, Routing};
 pub use routing_health::{

@@ -66,6 +66,17 @@ pub struct RoleGrant {
     /// The user's `sub` claim.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// Limits the role to the devices of these customers. Without it, the role is for the whole hub.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub customers: Option<Vec<String>>,
+}
+
+/// The result of granting a role for customers.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct LimitedGrantResult {
+    /// The number of their devices, unless it could not be counted.
+    pub devices: Option<u64>,
+    pub warnings: Vec<String>,
 }
 
 /// A user who is refused regardless of grants.

@@ -1,5 +1,7 @@
 //! The response of `/admin/whoami`.
 
+use std::collections::BTreeMap;
+
 use roost_model::lineage::HubLineage;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -29,6 +31,9 @@ pub struct WhoAmI {
     pub roles: Vec<String>,
     /// The actions that the permissions and roles allow, for example `read-twins`.
     pub actions: Vec<String>,
+    /// The further actions that are allowed for the devices of each of these customers.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub customers: BTreeMap<String, Vec<String>>,
     /// When the hub stops accepting the token, in ISO 8601.
     pub expires_at: String,
     /// The hub's identity. `id` survives a rename and a move. `ancestors` lists the ids of the hubs that it was restored

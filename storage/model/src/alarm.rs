@@ -73,6 +73,8 @@ pub enum ClearReason {
     Expired,
     /// The alarm does not meet its rule under a changed measurement or decoder. Since level 11.
     MeasurementChanged,
+    /// The device has passed to another customer. Since level 11.
+    HandedOver,
 }
 
 /// The numbers of devices that a rule applies to.
@@ -98,6 +100,7 @@ impl ClearReason {
             Self::ClearedManually => "clearedManually",
             Self::Expired => "expired",
             Self::MeasurementChanged => "measurementChanged",
+            Self::HandedOver => "handedOver",
         }
     }
 }

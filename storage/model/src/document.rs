@@ -21,6 +21,7 @@ mod history;
 mod issuance;
 mod jobs;
 mod kafka;
+mod limited_policy;
 mod lineage;
 mod mqtt;
 mod mqtt_limits;
@@ -57,6 +58,7 @@ pub use self::history::HistorySettings;
 pub use self::issuance::Issuance;
 pub use self::jobs::JobSettings;
 pub use self::kafka::KafkaSettings;
+pub use self::limited_policy::LimitedPolicy;
 pub use self::mqtt::MqttSettings;
 pub use self::mqtt_limits::MqttLimits;
 pub use self::original_name::OriginalName;
@@ -224,4 +226,5 @@ kinds! {
     Issuance "the issuing CA";
     AlarmMutes "mutes of alarms" as opaque;
     KafkaSettings "settings of Kafka";
+    LimitedPolicy "the policy", since Level::V0_8;
 }

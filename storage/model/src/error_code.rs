@@ -11,6 +11,8 @@ pub enum ReasonCode {
     AccessList,
     /// The request needs the cluster key, or has used it for a hub.
     ClusterKey,
+    /// The caller's access is limited to customers.
+    LimitedToCustomers,
     /// The node has no such route.
     UnknownPath,
     /// The site is not the hub's primary, and has not carried the request out.
@@ -23,9 +25,10 @@ pub enum ReasonCode {
 
 impl ReasonCode {
     pub const HEADER: &str = "roost-reason";
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::AccessList,
         Self::ClusterKey,
+        Self::LimitedToCustomers,
         Self::UnknownPath,
         Self::NotPrimary,
         Self::IssuerUrlIsMetadata,
@@ -37,6 +40,7 @@ impl ReasonCode {
         match self {
             Self::AccessList => "AccessList",
             Self::ClusterKey => "ClusterKey",
+            Self::LimitedToCustomers => "LimitedToCustomers",
             Self::UnknownPath => "UnknownPath",
             Self::NotPrimary => "NotPrimary",
             Self::IssuerUrlIsMetadata => "IssuerUrlIsMetadata",

@@ -53,6 +53,7 @@ mod condition;
 pub mod configuration;
 pub mod connection_string;
 pub mod credential;
+pub mod customer;
 pub mod device_stream;
 pub mod digital_twin;
 pub mod document;

@@ -47,6 +47,10 @@ pub const MAX_STREAM_NAME_CHARS: usize = 128;
 pub const MAX_ISSUERS: usize = 4;
 /// Maximum grants of roles per hub.
 pub const MAX_ROLE_GRANTS: usize = 1000;
+/// Maximum grants that are limited to customers, and maximum such policies, in a hub.
+pub const MAX_LIMITED_GRANTS: usize = 1000;
+/// Maximum size of the groups, subjects and customers in a hub's limited grants together.
+pub const MAX_LIMITED_GRANT_BYTES: usize = 256 * 1024;
 /// Maximum blocked users per hub.
 pub const MAX_BLOCKED_USERS: usize = 1000;
 /// Maximum signing keys per issuer.

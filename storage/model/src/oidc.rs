@@ -3,6 +3,7 @@
 mod directory;
 mod issuer;
 mod known_users;
+mod limited;
 mod provider;
 #[cfg(test)]
 mod tests;

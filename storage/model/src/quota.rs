@@ -131,7 +131,7 @@ impl DocumentKind {
         let (rate, quota) = match self {
             Self::DeviceConfiguration => (Some(Job), Quota::Documents),
             Self::EnrollmentGroup => (Some(Registry), Quota::Documents),
-            Self::Issuance | Self::Profile => (None, Quota::Documents),
+            Self::Issuance | Self::LimitedPolicy | Self::Profile => (None, Quota::Documents),
             // Deleting a configuration must succeed when the budget is full.
             Self::ConfigurationRemovals => (Some(Job), Quota::Reserved),
             Self::AccessSettings

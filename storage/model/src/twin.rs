@@ -30,6 +30,7 @@ mod check;
 mod document;
 mod encoding;
 mod expansion;
+mod handover;
 mod json;
 mod merge;
 mod patch;
@@ -44,6 +45,7 @@ mod view;
 
 pub use document::{InvalidTwin, Twin, TwinRef, TwinSection};
 pub use expansion::{TooManyObjects, check_object_count, count_objects};
+pub use handover::{CUSTOMER_TAG, SINCE_TAG};
 pub use json::{ChangeNotice, DesiredNotice, DeviceTwin, Metadata, SectionJson, TwinDocument};
 pub use patch::Patch;
 pub use restore::StoredSection;

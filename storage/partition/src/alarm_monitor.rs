@@ -18,7 +18,7 @@ use std::time::Duration;
 use roost_model::alarm::{AlarmCounts, AlarmMutes};
 use roost_model::document::AlarmRules;
 use roost_model::kv::Keyspace;
-use roost_model::{DeviceId, Identity, MessageSource, SequenceNumber, Timestamp};
+use roost_model::{DeviceId, Identity, Level, MessageSource, SequenceNumber, Timestamp};
 
 pub(crate) use self::rules::MAX_GRACE;
 use self::rules::{CompiledRules, DeviceState};
@@ -89,8 +89,9 @@ impl AlarmMonitor {
         })
     }
 
-    /// Sets the hub's mutes for the following steps.
-    pub fn configure(&mut self, mutes: AlarmMutes, now: Timestamp) {
+    /// Sets the hub's mutes and the cluster's level for the following steps.
+    pub fn configure(&mut self, mutes: AlarmMutes, level: Level, now: Timestamp) {
+        self.rules.level = level;
         if self.rules.mutes == mutes {
             return;
         }

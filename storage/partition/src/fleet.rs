@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use roost_model::alarm::Severity;
 use roost_model::body::{Decoders, number_in};
-use roost_model::kv::{Key, Keyspace};
 use roost_model::page::SortedPage;
 use roost_model::telemetry::{
     Fields, FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, Measurement, OpenAlarms,
@@ -86,7 +85,13 @@ impl FleetTable {
                 }
             }
         }
-        page.rows = Self::rows(values, query, &columns, &selection, &count_alarms(reader)?);
+        page.rows = Self::rows(
+            values,
+            query,
+            &columns,
+            &selection,
+            &count_alarms(reader, query)?,
+        );
         add_labels(reader, &mut page.rows)?;
         self.keep_selection(query, selection);
         Ok(page)
@@ -116,7 +121,7 @@ impl FleetTable {
             (PREVIEW_DEVICES * PREVIEW_MESSAGES / sample.len().max(1)).min(MAX_PREVIEW_MESSAGES);
         for (_, member) in sample {
             let mut messages = reader.recent_messages(&member.id, count)?;
-            messages.retain(|(at, record)| member.created.precedes(record.generation(), *at));
+            messages.retain(|(at, record)| member.shows(record.generation(), *at));
             if !visit(&member.id, &messages) {
                 break;
             }
@@ -156,7 +161,8 @@ impl FleetTable {
         now: Timestamp,
     ) -> Result<Selection, PartitionError> {
         self.selections.retain(|it| !it.has_expired(reader, now));
-        let is_same = |it: &Selection| query.devices.is_empty() && it.condition == query.condition;
+        let is_same =
+            |it: &Selection| Selection::is_shared(query) && it.condition == query.condition;
         match self.selections.iter().position(is_same) {
             Some(index) => self.selections.remove(index).refresh(reader),
             None => Selection::new(reader, query, now),
@@ -164,7 +170,7 @@ impl FleetTable {
     }
 
     fn keep_selection(&mut self, query: &FleetQuery, selection: Selection) {
-        if query.devices.is_empty() {
+        if Selection::is_shared(query) {
             self.selections.insert(0, selection);
             self.selections.truncate(MAX_SELECTIONS);
         }
@@ -217,9 +223,8 @@ impl FleetTable {
         alarms: &AlarmCounts,
     ) -> SortedPage<SensorRow> {
         let measurements = &columns[query.fields.len()..];
-        // An older value is that of a deleted device with the same id.
         let is_current = |member: &Member, cell: &Cell| {
-            member.created.precedes(cell.generation, cell.arrived_at)
+            member.shows(cell.generation, cell.arrived_at) && cell.time >= member.visible_since
         };
         let cell = |member: &Member, sensor: &str, index: usize| {
             let sensor = if index < query.fields.len() {
@@ -289,9 +294,9 @@ impl FleetTable {
     }
 }
 
-fn count_alarms(reader: &Reader) -> Result<AlarmCounts, PartitionError> {
+fn count_alarms(reader: &Reader, query: &FleetQuery) -> Result<AlarmCounts, PartitionError> {
     let mut all = AlarmCounts::new();
-    reader.for_each_alarm(&Key::new(Keyspace::Alarm, ""), &mut |alarm| {
+    reader.for_each_open_alarm(query.customers.get(), &query.devices, &mut |alarm| {
         let counts = all
             .entry(alarm.device)
             .or_default()
@@ -346,8 +351,10 @@ fn recent_numbers(
     decoders: &Decoders,
 ) -> Result<BTreeMap<String, Vec<f64>>, PartitionError> {
     let mut all = BTreeMap::<String, Vec<f64>>::new();
-    for (_, record) in reader.recent_messages(&member.id, SAMPLED_MESSAGES)? {
-        if let Ok(fields) = Fields::of(&record, decoders) {
+    for (at, record) in reader.recent_messages(&member.id, SAMPLED_MESSAGES)? {
+        if member.shows(record.generation(), at)
+            && let Ok(fields) = Fields::of(&record, decoders)
+        {
             for (name, value) in fields.with_placeholder().to_columns() {
                 all.entry(name).or_default().extend(number_in(&value));
             }

@@ -13,6 +13,7 @@
 
 mod answer;
 mod candidates;
+mod customers;
 mod facts;
 mod plan;
 mod render;

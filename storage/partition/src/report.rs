@@ -8,7 +8,7 @@ use roost_model::body::{Decoders, decoded_size};
 use roost_model::document::HistorySettings;
 use roost_model::event::EventKind;
 use roost_model::query::Program;
-use roost_model::telemetry::{DeviceReadings, EventQuery, ReadingQuery, Report};
+use roost_model::telemetry::{DeviceReadings, EventQuery, ReadingQuery, Report, SensorReading};
 use roost_model::twin::TwinSection;
 use roost_model::{
     ByteSize, DeviceId, Identity, Record, SequenceNumber, StoredBatch, Timestamp, partition_of,
@@ -62,7 +62,8 @@ pub struct ReportRun {
 
 #[derive(Debug)]
 enum Sender {
-    Selected(Creation, DeviceReadings),
+    /// Has the time from which the caller sees the device's history.
+    Selected(Creation, Timestamp, DeviceReadings),
     Unselected,
     Deleted,
 }
@@ -85,23 +86,34 @@ impl ReportRun {
     pub fn new(
         reader: &Reader,
         (partitions, gaps): (u16, Gaps),
-        query: ReadingQuery,
+        mut query: ReadingQuery,
         decoders: Decoders,
     ) -> Result<Self, ReportError> {
-        let arrivals = query.arrivals();
+        let condition = query.compile().map_err(ReportError::Refused)?;
+        let mut arrivals = query.arrivals();
+        let is_limited = !query.customers.is_empty();
+        if let Some(customers) = query.customers.get() {
+            query.devices = reader
+                .own_devices(customers, &query.devices)?
+                .into_keys()
+                .collect();
+            if query.devices.is_empty() {
+                arrivals.start = arrivals.end;
+            }
+        }
         Ok(Self {
             reader: reader.clone(),
             partitions,
             gaps,
-            condition: query.compile().map_err(ReportError::Refused)?,
+            condition,
             messages: MessageReader::of_measurement(&query.measurement, decoders),
             needed: query.needed_times(),
             remaining: reader.sequence_at_or_after(arrivals.start)?
                 ..reader.sequence_at_or_after(arrivals.end)?,
             senders: BTreeMap::new(),
             silent: query.devices.clone(),
-            registry_cursor: query.devices.is_empty().then(Vec::new),
-            deleted_cursor: Some(Vec::new()),
+            registry_cursor: (query.devices.is_empty() && !is_limited).then(Vec::new),
+            deleted_cursor: (!is_limited).then(Vec::new),
             readings: 0,
             report: Report::default(),
             query,
@@ -144,7 +156,7 @@ impl ReportRun {
                 return Ok(Some(std::mem::take(&mut self.report)));
             };
             let has_more = match entry.get_mut() {
-                Sender::Selected(_, readings) => {
+                Sender::Selected(.., readings) => {
                     readings.summarize_next(&self.query, &mut self.report)
                 }
                 Sender::Unselected | Sender::Deleted => Ok(false),
@@ -186,19 +198,23 @@ impl ReportRun {
                 self.senders.entry(key.into()).or_insert(sender)
             }
         };
-        if matches!(sender, Sender::Unselected) {
+        let is_own = matches!(sender, Sender::Selected(created, since, _)
+            if created.precedes(record.generation(), at) && at >= *since);
+        // A deleted device has no tags, so it is no customer's.
+        if matches!(sender, Sender::Unselected) || !is_own && !self.query.customers.is_empty() {
             return Ok(());
         }
         let message = self.messages.read(record, at);
         let found = message.measure(&self.query.measurement);
         match sender {
-            Sender::Selected(created, readings) if created.precedes(record.generation(), at) => {
+            Sender::Selected(_, since, readings) if is_own => {
+                let found = found.map(|all| taken_since(all, *since));
                 self.readings += readings.add((&self.query, &self.needed), found, &mut self.report);
             }
             other => {
                 let device = || String::from_utf8_lossy(key).into_owned();
                 let deleted_by = match other {
-                    Sender::Selected(created, _) => created.at,
+                    Sender::Selected(created, ..) => created.at,
                     Sender::Unselected | Sender::Deleted => Timestamp::MAX,
                 };
                 self.report.note_deleted(
@@ -245,23 +261,27 @@ impl ReportRun {
     }
 
     fn add_last_messages(&mut self, device: &DeviceId) -> Result<(), PartitionError> {
-        let Sender::Selected(created, mut readings) = self.look_up(device.clone())? else {
+        let Sender::Selected(created, since, mut readings) = self.look_up(device.clone())? else {
             return Ok(());
         };
         let count = self.reader.recent_depth().min(SILENT_MESSAGES) as usize;
         for (at, record) in self.reader.recent_messages(device, count)? {
-            if created.precedes(record.generation(), at) {
+            if created.precedes(record.generation(), at) && at >= since {
                 let found = self
                     .messages
                     .read(&record, at)
                     .measure(&self.query.measurement)
                     .unwrap_or_default();
-                readings.add((&self.query, &self.needed), Ok(found), &mut self.report);
+                readings.add(
+                    (&self.query, &self.needed),
+                    Ok(taken_since(found, since)),
+                    &mut self.report,
+                );
             }
         }
         self.senders.insert(
             identity::device_key(device).into(),
-            Sender::Selected(created, readings),
+            Sender::Selected(created, since, readings),
         );
         Ok(())
     }
@@ -313,16 +333,23 @@ impl ReportRun {
     }
 
     fn select(&self, row: &TwinRow<'_>) -> Sender {
-        if self.condition.as_ref().is_some_and(|it| !row.matches(it)) {
+        let is_selected = self.condition.as_ref().is_none_or(|it| row.matches(it));
+        let Some(since) = row
+            .visible_since(self.query.customers.get())
+            .filter(|_| is_selected)
+        else {
             return Sender::Unselected;
-        }
+        };
+        let mut in_service = row.in_service();
+        in_service.start = in_service.start.max(since);
         let (device, tags) = (
             row.identity().device.clone(),
             row.twin().section(TwinSection::Tags),
         );
         Sender::Selected(
             row.creation(),
-            DeviceReadings::new(&self.query, device, row.in_service(), tags),
+            since,
+            DeviceReadings::new(&self.query, device, in_service, tags),
         )
     }
 
@@ -368,4 +395,10 @@ impl ReportRun {
         }
         Ok(events)
     }
+}
+
+/// Drops the readings that a device has buffered since before its handover.
+fn taken_since(mut readings: Vec<SensorReading>, since: Timestamp) -> Vec<SensorReading> {
+    readings.retain(|it| it.time >= since);
+    readings
 }

@@ -80,6 +80,8 @@ pub(crate) struct ApplyRules {
     pub(crate) keeps_start_of_silence: bool,
     /// A device that is deleted long after its last message is remembered as long as its events.
     pub(crate) records_deleted_devices: bool,
+    /// A change of a device's customer sets the tag `customerSince`, and earlier alarms give way to new ones.
+    pub(crate) records_handovers: bool,
 }
 
 impl ApplyRules {
@@ -130,6 +132,7 @@ impl ApplyRules {
             times_alarm_events: since_0_8,
             keeps_start_of_silence: since_0_8,
             records_deleted_devices: since_0_8,
+            records_handovers: since_0_8,
         }
     }
 }

@@ -201,6 +201,7 @@ impl ValueMonitor {
             has_backlog: true,
             ..ValueStep::default()
         };
+        self.survey.rules.set_time(now);
         if self.evaluator.alarms.changes.is_empty() {
             self.resume_at = self.next;
             self.advance(&mut step, now)?;

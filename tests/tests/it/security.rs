@@ -4,6 +4,7 @@ mod audit;
 pub(crate) mod authorities;
 mod beginnings;
 mod callers;
+mod customers;
 mod hub_selection;
 mod ip_filter;
 mod least_privilege;

@@ -67,6 +67,11 @@ EXPECTED = {
         "--by site": Expect(r"2026-03-01T00:00:00\+01:00 +south +442\.1 +1 +0 +yes"),
         "--device submeter-3": Expect(r"2026-03-30T00:00:00\+02:00 +45360\.6 +47\.6"),
     },
+    "customers": {
+        "^as_acme query": Expect(r'\A[^\n]*submeter-1[^\n]*\n[^\n]*submeter-2[^\n]*\n\Z'),
+        "job list": Expect("limited to the devices of acme", status=1),
+        "globex\"}'$": Expect("customerSince"),
+    },
     "fleet": {
         "--sort": Expect(r"room-3.*23\.5.*room-2.*room-1"),
         "--list-fields": Expect("humidity"),

@@ -79,6 +79,10 @@ impl RunningQuery<'_> {
                 match page.add_rows(found, self.limit) {
                     AddOutcome::Complete => {}
                     AddOutcome::Full => return Ok(page.full()),
+                    // The continuation would name the last device that was scanned.
+                    AddOutcome::Unfinished(_) if self.is_limited && page.rows.len() < 2 => {
+                        return Err(HubError::unavailable("the query has found no page in time"));
+                    }
                     AddOutcome::Unfinished(next) => return Ok(page.unfinished(next)),
                 }
             }

@@ -93,6 +93,9 @@ impl ServeAtLeader for ListUrgentAlarms {
 impl ServeAtLeader for ListUrgentAlarmsByPrefix {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let Self(request, prefix) = self;
+        leadership
+            .use_customer_index(request.filter.customers.get())
+            .await?;
         let surveys = leadership.alarm_surveys().await?;
         let page = leadership.read(move |reader| {
             let mut page = reader

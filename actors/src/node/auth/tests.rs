@@ -328,10 +328,11 @@ fn a_service_request_needs_its_permission_and_a_covering_resource() {
         &policy_key("iothubowner"),
         Some("iothubowner"),
     );
-    let (policy, _) = verify_policy(&settings, &owner, &resource, Permissions::ALL, NOW).unwrap();
+    let (policy, _) =
+        verify_policy(&settings, None, &owner, &resource, Permissions::ALL, NOW).unwrap();
     assert_eq!(policy.name, "iothubowner");
     let service = token("hub.local", &[], &policy_key("service"), Some("service"));
-    let refused = verify_policy(&settings, &service, &resource, read, NOW).unwrap_err();
+    let refused = verify_policy(&settings, None, &service, &resource, read, NOW).unwrap_err();
     assert_eq!(
         refused,
         AuthError::NotPermitted {
@@ -340,7 +341,7 @@ fn a_service_request_needs_its_permission_and_a_covering_resource() {
         }
     );
     let device_token = token("hub.local", &resource, &key(1), None);
-    let refused = verify_policy(&settings, &device_token, &resource, read, NOW).unwrap_err();
+    let refused = verify_policy(&settings, None, &device_token, &resource, read, NOW).unwrap_err();
     assert_eq!(refused, AuthError::WrongSignature);
 }
 

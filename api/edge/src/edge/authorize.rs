@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use roost_actors::auth::{self, AuthError};
 use roost_cluster::CLUSTER_KEY_NAME;
+use roost_model::customer::CustomerRights;
 use roost_model::error_code::ReasonCode;
 use roost_model::{
     Actions, Authentication, ErrorCode, HubName, Identity, KeyFingerprint, Permissions, SasToken,
@@ -126,6 +127,8 @@ impl Edge {
         let principal = Principal {
             policy: String::new(),
             permissions: self.user_roles(&user)?.into(),
+            customer_rights: self.client().user_directory().customer_rights(&user),
+            limit: None,
             user: Some(Arc::new(user)),
             needed: Actions::NONE,
             needed_rights: Permissions::NONE,
@@ -154,15 +157,21 @@ impl Edge {
         let token = authorization.unwrap_or("");
         let skew = self.token_clock_skew();
         let now = self.now().saturating_sub(skew);
+        let parsed = SasToken::parse(token);
+        let name = parsed.as_ref().ok().and_then(SasToken::policy);
+        let limited = name.and_then(|name| self.client().limited_policy(name));
         let (policy, key) =
-            auth::verify_policy(&settings, token, resource, needed, now).map_err(policy_refusal)?;
-        let expires_at = SasToken::parse(token)
+            auth::verify_policy(&settings, limited.as_ref(), token, resource, needed, now)
+                .map_err(policy_refusal)?;
+        let expires_at = parsed
             .map_err(AuthError::from)?
             .expires_at()
             .saturating_add(skew);
         Ok(Principal {
             policy: policy.name.clone(),
             permissions: policy.permissions,
+            customer_rights: limited.as_ref().map(|it| it.rights()).unwrap_or_default(),
+            limit: None,
             user: None,
             needed: Actions::NONE,
             needed_rights: needed,
@@ -210,6 +219,15 @@ impl Edge {
             .client()
             .revalidate_credential(&principal.credential(), principal.needed)
             .map_err(|error| Refusal::new(error.code(), error.to_string()))?;
+        if let Some((actions, customers)) = &principal.limit
+            && let rights = self.client().customer_rights(&principal.credential())
+            && !rights
+                .customers_for(*actions)
+                .is_some_and(|it| it.includes(customers))
+        {
+            let reason = format!("the access of {principal} to a customer was revoked");
+            return Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason));
+        }
         if permissions.contains(principal.needed_rights) {
             return Ok(permissions);
         }
@@ -288,6 +306,8 @@ fn verify_cluster_token(
     Ok(Principal {
         policy: CLUSTER_KEY_NAME.to_owned(),
         permissions: Permissions::NONE,
+        customer_rights: CustomerRights::default(),
+        limit: None,
         user: None,
         needed: Actions::NONE,
         needed_rights: Permissions::NONE,

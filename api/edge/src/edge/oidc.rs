@@ -149,7 +149,10 @@ impl Edge {
         let Some((_, issuer)) = found else {
             return report;
         };
-        if user.is_some_and(|user| directory.roles(user) == Ok(Roles::NONE)) {
+        let has_no_role = |user| {
+            directory.roles(user) == Ok(Roles::NONE) && directory.customer_rights(user).is_empty()
+        };
+        if user.is_some_and(has_no_role) {
             report.explanation = Some(jwt::explain_no_role(claims, issuer));
         } else {
             report.warnings = jwt::find_mistakes(claims, issuer);

@@ -4,6 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use roost_model::credential::ServiceCredential;
+use roost_model::customer::{CustomerRights, Customers};
+use roost_model::error_code::ReasonCode;
 use roost_model::{Action, Actions, ErrorCode, KeyFingerprint, Permissions, Role, Timestamp, User};
 
 use crate::refusal::Refusal;
@@ -15,6 +17,10 @@ pub struct Principal {
     pub policy: String,
     /// The rights and roles of the policy, or the roles of the user.
     pub permissions: Permissions,
+    /// The roles that are limited to customers. Only [`Principal::limited_to`] admits a request by them.
+    pub customer_rights: CustomerRights,
+    /// The actions and the customers of a request that was admitted that way.
+    pub(super) limit: Option<(Actions, Customers)>,
     pub(super) user: Option<Arc<User>>,
     /// The actions that the request needs.
     pub(super) needed: Actions,
@@ -70,6 +76,29 @@ impl Principal {
         self
     }
 
+    /// Admits a request for the devices of those customers for which the caller may perform `actions`, if there are any.
+    /// Revalidation fails once the caller loses one of them.
+    pub fn limited_to(&self, actions: Actions) -> Option<Self> {
+        let limit = Some((actions, self.customer_rights.customers_for(actions)?));
+        Some(Self {
+            limit,
+            ..self.clone()
+        })
+    }
+
+    /// Returns the customers to whose devices the request is limited.
+    pub fn customers(&self) -> Option<&Customers> {
+        self.limit.as_ref().map(|(_, customers)| customers)
+    }
+
+    /// Returns the error for a request that concerns more than the devices of the caller's customers, if it has any.
+    pub fn beyond_customers(&self, cause: &str) -> Option<Refusal> {
+        let customers = self.customer_rights.customers_for(Actions::NONE)?;
+        let reason = format!("your access is limited to the devices of {customers}, and {cause}");
+        let refusal = Refusal::misdirected(ErrorCode::IotHubUnauthorizedAccess, reason);
+        Some(refusal.with_reason_code(ReasonCode::LimitedToCustomers))
+    }
+
     /// Returns whether the caller had the action when it was authorized.
     pub fn allows(&self, action: Action) -> bool {
         self.permissions.allows(action)
@@ -82,6 +111,11 @@ impl Principal {
     pub fn check(&self, action: Action) -> Result<(), Refusal> {
         if self.allows(action) {
             return Ok(());
+        }
+        if self.permissions.is_empty()
+            && let Some(refusal) = self.beyond_customers("this request concerns the whole hub")
+        {
+            return Err(refusal);
         }
         let requirement = match &self.user {
             Some(user) => format!("the role {}{}", Role::least_for(action), user.groups_hint()),

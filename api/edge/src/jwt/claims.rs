@@ -117,7 +117,7 @@ pub(super) fn user(
         .find_map(|claim| claims[claim].as_str());
     let matched: BTreeSet<&str> = groups(claims, issuer)
         .into_iter()
-        .filter(|group| !issuer.roles_of(Grantee::Group(group)).is_empty())
+        .filter(|group| issuer.has_grant(Grantee::Group(group)))
         .collect();
     let mut user = User::new(
         issuer_name.to_owned(),

@@ -82,7 +82,11 @@ pub(crate) fn find_mistakes(claims: &Value, issuer: &Issuer) -> Vec<String> {
 
 fn mistaken_grants(claims: &Value, issuer: &Issuer) -> Vec<String> {
     let groups = claims::groups(claims, issuer);
-    let mut granted = Vec::from_iter(issuer.grants().filter_map(|(grantee, _)| match grantee {
+    let grantees = issuer
+        .grants()
+        .map(|it| it.0)
+        .chain(issuer.limited_grants().map(|it| it.0));
+    let mut granted = Vec::from_iter(grantees.filter_map(|grantee| match grantee {
         Grantee::Group(group) => Some(group),
         _ => None,
     }));
@@ -110,7 +114,7 @@ fn mistaken_grants(claims: &Value, issuer: &Issuer) -> Vec<String> {
         });
         mistakes.extend(elsewhere.take(MAX_LISTED));
     }
-    let has_role = |name: &str| !issuer.roles_of(Grantee::Subject(name)).is_empty();
+    let has_role = |name: &str| issuer.has_grant(Grantee::Subject(name));
     mistakes.extend(names_used_as_subjects(claims, issuer, "grant", has_role));
     mistakes
 }

@@ -3,17 +3,22 @@
 use std::time::Duration;
 
 use roost_edge::{Edge, Principal, Refusal};
-use roost_model::Action;
+use roost_model::customer::OwnDevices;
 use roost_model::document::SiteRole;
+use roost_model::{Action, ErrorCode};
+use roost_service::prelude::*;
 
 /// How often a waiting request checks that its caller is still authorized.
 const REVALIDATION_INTERVAL: Duration = Duration::from_secs(5);
+/// The same for a customer's request, whose devices can be handed over without any change of the hub's settings.
+const HANDOVER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The caller of a long-running request, whose rights are revalidated while it runs.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     pub(super) edge: Edge,
     pub(super) principal: Option<Principal>,
+    pub(super) own: OwnDevices,
     pub(super) is_served_while_demoted: bool,
 }
 
@@ -35,6 +40,29 @@ impl Caller {
         match &self.principal {
             Some(principal) => self.edge.revalidate(principal),
             None => self.edge.check_peer(roost_edge::ClientKind::Device),
+        }
+    }
+
+    /// Checks that no device of a limited request has been handed over or deleted since the guard has checked it.
+    pub(crate) async fn check_own_devices(&self) -> Result<(), Refusal> {
+        let Some(customers) = self.principal.as_ref().and_then(Principal::customers) else {
+            return Ok(());
+        };
+        let devices = self.own.keys().cloned().collect();
+        let current = self
+            .edge
+            .client()
+            .require_own_devices(customers, devices)
+            .await?;
+        let mut pairs = self.own.iter().zip(current.values());
+        match pairs
+            .find(|((_, then), now)| now.generation != then.generation || now.since > then.since)
+        {
+            Some(((id, _), _)) => Err(Refusal::new(
+                ErrorCode::DeviceNotFound,
+                format!("{id} has changed hands"),
+            )),
+            None => Ok(()),
         }
     }
 
@@ -67,6 +95,11 @@ impl Caller {
         };
         let mut work = std::pin::pin!(work);
         let mut meta = self.edge.cluster_hub().cluster().meta();
+        let interval = if self.own.is_empty() {
+            REVALIDATION_INTERVAL
+        } else {
+            HANDOVER_INTERVAL
+        };
         loop {
             if !self.is_served_while_demoted
                 || self.edge.cluster_hub().site_role() != SiteRole::Demoted
@@ -75,9 +108,9 @@ impl Caller {
             }
             // Wait in short steps, because the clock may be adjusted in the meantime.
             let remaining = if ends_with_token {
-                self.edge.token_left(principal).min(REVALIDATION_INTERVAL)
+                self.edge.token_left(principal).min(interval)
             } else {
-                REVALIDATION_INTERVAL
+                interval
             };
             let output = tokio::select! {
                 biased;
@@ -89,6 +122,9 @@ impl Caller {
                 self.edge.revalidate_token(principal)?;
             } else {
                 self.edge.revalidate(principal)?;
+            }
+            if !self.own.is_empty() {
+                Box::pin(self.check_own_devices()).await?;
             }
             if let Some(output) = output {
                 return Ok(output);

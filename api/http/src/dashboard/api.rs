@@ -13,7 +13,7 @@ use roost_model::{Action, ErrorCode};
 
 use super::offered::{ResponseHandling, response_handling};
 use super::session::{self, Scope, Session};
-use super::{Dashboard, browser, limits};
+use super::{Dashboard, browser};
 use crate::ambiguity::AmbiguousQuery;
 use crate::audit::{self, Record};
 use crate::call::{HideKeys, SessionHost, TypedByHand};
@@ -22,7 +22,7 @@ use crate::feed::RecordOnlyFailure;
 use crate::observe::RouteLabel;
 use crate::query::Query;
 use crate::route::Access;
-use crate::router;
+use crate::{respond, router};
 
 const PREFIX: &str = "/ui/api";
 
@@ -99,7 +99,7 @@ pub(super) async fn forward(
         ResponseHandling::WithoutKeys | ResponseHandling::Unchanged => {}
     }
     let permit = admitted.permit;
-    Ok(response.map_body(|_, body| limits::with_permit(body, permit)))
+    Ok(response.map_body(|_, body| respond::with_permit(body, permit)))
 }
 
 fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<AdmittedCall, ApiError> {
@@ -179,5 +179,5 @@ fn record_shown_keys(request: &HttpRequest, session: &Session) {
     let record = Record::begin_action(request, "show keys", request.path());
     Record::set_caller(request, Some(&session.principal), "");
     session::attribute_to_hub(request, &session.edge);
-    record.complete(&crate::respond::no_content());
+    record.complete(&respond::no_content());
 }

@@ -1,13 +1,9 @@
 //! Keeps one hub or caller from exhausting the dashboard listener's resources.
 
 use std::collections::HashMap;
-use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};
-use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use actix_web::body::{BodySize, BoxBody, MessageBody};
-use actix_web::web::Bytes;
 use roost_model::pool::{PoolPermit, SharedPool};
 use roost_model::{ErrorCode, HubId};
 
@@ -39,12 +35,6 @@ pub(super) struct Limits {
 struct Window {
     start: Instant,
     counts: HashMap<(HubId, String), u32>,
-}
-
-/// A response body that holds its request's permit until it has been sent.
-struct BodyWithPermit {
-    body: BoxBody,
-    _permit: Option<PoolPermit>,
 }
 
 impl Limits {
@@ -92,36 +82,16 @@ impl Limits {
     }
 }
 
-impl MessageBody for BodyWithPermit {
-    type Error = <BoxBody as MessageBody>::Error;
-
-    fn size(&self) -> BodySize {
-        self.body.size()
-    }
-
-    fn poll_next(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Bytes, Self::Error>>> {
-        Pin::new(&mut self.get_mut().body).poll_next(context)
-    }
-}
-
-/// Returns a body that releases `permit` when it is dropped.
-pub(super) fn with_permit(body: BoxBody, permit: Option<PoolPermit>) -> BoxBody {
-    BoxBody::new(BodyWithPermit {
-        body,
-        _permit: permit,
-    })
-}
-
 fn throttled(text: &str) -> ApiError {
     ApiError::new(ErrorCode::ThrottlingException, text)
 }
 
 #[cfg(test)]
 mod tests {
+    use actix_web::body::BoxBody;
+
     use super::*;
+    use crate::respond::with_permit;
 
     #[test]
     fn a_hub_at_its_request_limit_does_not_block_another_hub() {

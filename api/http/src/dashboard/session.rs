@@ -112,7 +112,13 @@ impl Session {
         let roles = edge.user_roles(&user).map_err(|error| {
             refusal(&format!("the hub's owner has blocked {described}")).because(error)
         })?;
-        if roles.is_empty() {
+        if roles.is_empty()
+            && edge
+                .client()
+                .user_directory()
+                .customer_rights(&user)
+                .is_empty()
+        {
             return Err(refusal(&format!(
                 "{described} has no role in this hub: {explanation}. The hub's owner grants roles with `roost role grant`"
             )));
@@ -178,7 +184,7 @@ impl Session {
         key: SymmetricKey,
     ) -> Result<Session, ApiError> {
         let principal = edge.authorize_user(user, expires_at, Actions::NONE)?;
-        if principal.permissions.roles().is_empty() {
+        if principal.permissions.is_empty() && principal.customer_rights.is_empty() {
             return Err(refusal("the user no longer has a role"));
         }
         Ok(Session {
@@ -217,18 +223,20 @@ impl Session {
         let (scope, edge, principal, policy) = match &meta.cluster_key {
             Some(key) if token.policy() == Some(CLUSTER_KEY_NAME) => {
                 let principal = node.authorize_operator(Some(text), &resource, Permissions::ALL)?;
-                (Scope::Cluster, node.clone(), principal, Some(key))
+                (Scope::Cluster, node.clone(), principal, Some(key.clone()))
             }
             _ => {
                 let edge = node.for_request(&headers::host(request), Some(text))?;
                 let edge = check_address(request, &edge)?;
                 let principal = edge.authorize_actions(Some(text), &resource, Actions::NONE)?;
-                let hub = meta.hubs.get(&edge.cluster_hub().id());
-                let policy = hub.and_then(|hub| hub.settings.policies.get(&principal.policy));
+                let limited = edge.client().limited_policy(&principal.policy);
+                let policy = limited
+                    .map(|it| it.signer)
+                    .or_else(|| edge.client().policy(&principal.policy));
                 (Scope::Hub, edge, principal, policy)
             }
         };
-        let mut keys = policy.into_iter().flat_map(|policy| policy.keys());
+        let mut keys = policy.iter().flat_map(|policy| policy.keys());
         let key = keys.find(|key| key.fingerprint() == principal.key());
         let host = token.host().split(':').next().unwrap_or_default();
         Ok(Session {

@@ -1,5 +1,7 @@
 //! `/ui/session`: sign-in, sign-out and the current session.
 
+use std::collections::BTreeMap;
+
 use actix_web::http::header;
 use actix_web::{HttpRequest, HttpResponse};
 use percent_encoding::percent_decode_str;
@@ -54,6 +56,8 @@ struct HubSession {
     rights: String,
     roles: Vec<String>,
     actions: Vec<String>,
+    /// The further actions for the devices of each customer.
+    customers: BTreeMap<String, Vec<String>>,
 }
 
 impl HubSession {
@@ -73,6 +77,7 @@ impl HubSession {
         let principal = json!([name, hub, session.principal.policy, subject]).to_string();
         HubSession {
             name,
+            customers: session.principal.customer_rights.action_names(),
             host: session.host.to_string(),
             policy: session.principal.policy,
             user,

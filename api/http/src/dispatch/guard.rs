@@ -7,17 +7,20 @@ use actix_web::{HttpMessage, HttpRequest};
 use futures::future::LocalBoxFuture;
 use roost_actors::auth::AuthError;
 use roost_edge::{Credential, Edge, Principal, Refusal};
+use roost_model::customer::OwnDevices;
 use roost_model::oidc::ID_TOKEN_HEADER;
 use roost_model::{
-    Actions, DeviceId, ErrorCode, Identity, ModuleId, Permissions, SasToken, Status,
+    Actions, DeviceId, ErrorCode, Identity, ModuleId, Permissions, Role, SasToken, Status,
 };
+use roost_service::prelude::*;
 
 use super::expiry::PresentedToken;
 use crate::audit::Record;
+use crate::call::Call;
 use crate::certificate;
 use crate::error::ApiError;
 use crate::params::Params;
-use crate::route::Access;
+use crate::route::{Access, Reach, Route};
 use crate::router::{self, Match};
 
 /// Checks that the caller may perform the action that the route requires. A device that manages its own modules
@@ -73,7 +76,42 @@ pub(super) async fn guard(
     {
         return Ok(Some(principal.relying_on_right(right)));
     }
+    if found.route.reach().is_some() && !principal.permissions.allows_all(needed) {
+        if let Some(limited) = principal.limited_to(needed) {
+            return Ok(Some(limited));
+        }
+        let cause = needed
+            .iter()
+            .map(|it| format!("this needs the role {}", Role::least_for(it)));
+        if let Some(refusal) = principal.beyond_customers(&String::from_iter(cause)) {
+            return Err(refusal.into());
+        }
+    }
     Ok(Some(principal.require(needed)?))
+}
+
+/// Returns the devices of a route with [`Reach::OwnDevice`], if they all belong to the customers of a limited request.
+pub(super) async fn own_devices(call: &Call, route: &Route) -> Result<OwnDevices, ApiError> {
+    let Some(customers) = call
+        .customers()
+        .filter(|_| route.reach() == Some(Reach::OwnDevice))
+    else {
+        return Ok(OwnDevices::new());
+    };
+    let in_query = call
+        .query
+        .all("device")
+        .filter(|_| route.query.contains(&"device"));
+    let ids = Some(call.params.get("id"))
+        .filter(|it| !it.is_empty())
+        .into_iter()
+        .chain(in_query);
+    let devices: Result<Vec<_>, _> = ids.map(DeviceId::parse).collect();
+    let devices = devices.map_err(|error| ApiError::invalid(error.to_string()))?;
+    if devices.is_empty() {
+        call.require_whole_hub("this request must name a device")?;
+    }
+    Ok(call.hub().require_own_devices(customers, devices).await?)
 }
 
 /// Returns a future that repeats [`guard`], if the caller is a gateway or a module's device. The handlers of other

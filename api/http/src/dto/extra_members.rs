@@ -116,7 +116,7 @@ pub(crate) fn extra_members(type_name: &str) -> &'static ExtraFields {
             ..NO_EXCEPTIONS
         },
         "PolicyRequest" => &ExtraFields {
-            ignored: &["etag"],
+            ignored: &["etag", "warnings"],
             ..NO_EXCEPTIONS
         },
         "CheckpointRequest" => &ExtraFields {

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use roost_actors::client::HubClient;
 use roost_model::Identity;
-use roost_model::twin::SectionChange;
+use roost_model::twin::{SINCE_TAG, SectionChange};
 use serde_json::Value;
 
 use super::similar_tags::SimilarTags;
@@ -50,7 +50,11 @@ impl RemovedTags {
             return None;
         };
         let stored = hub.twin(identity).await.ok()?;
-        let old = serde_json::to_value(stored.twin.view().tags).ok()?;
+        let mut old = serde_json::to_value(stored.twin.view().tags).ok()?;
+        if !identity.is_module() {
+            // No import removes it.
+            old.as_object_mut()?.remove(SINCE_TAG);
+        }
         let new = serde_json::to_value(tags.view()).ok()?;
         if matches!(change, SectionChange::Merge(_)) {
             self.state().similar.check("", &old, &new);

@@ -36,6 +36,11 @@ impl Modify for Security {
             "`Bearer <JWT>` of a user, or the signature of a policy, with a role that has the listed action",
         );
         components.add_security_scheme("Role", SecurityScheme::ApiKey(ApiKey::Header(key)));
+        let key = ApiKeyValue::with_description(
+            "Authorization",
+            "Like `Role`, with a role that is limited to customers. The operation then covers only their devices",
+        );
+        components.add_security_scheme("CustomerRole", SecurityScheme::ApiKey(ApiKey::Header(key)));
         components.add_security_scheme(
             "EnrollmentKey",
             SecurityScheme::Http(Http::new(HttpAuthScheme::Basic)),
@@ -62,7 +67,20 @@ pub(super) fn requirements(route: &Route) -> Vec<SecurityRequirement> {
     let other = route
         .other_right()
         .map(|right| SecurityRequirement::new("SharedAccessSignature", [right.to_string()]));
-    for_access(route.access).into_iter().chain(other).collect()
+    let actions = route
+        .access
+        .actions()
+        .unwrap_or_default()
+        .iter()
+        .map(Action::name);
+    let limited = route
+        .reach()
+        .map(|_| SecurityRequirement::new("CustomerRole", actions));
+    for_access(route.access)
+        .into_iter()
+        .chain(other)
+        .chain(limited)
+        .collect()
 }
 
 fn for_access(access: Access) -> Vec<SecurityRequirement> {

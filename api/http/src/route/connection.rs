@@ -85,11 +85,17 @@ pub(crate) async fn module(call: Call) -> HandlerResult {
 
 async fn connection_response(call: &Call, identity: &Identity) -> HandlerResult {
     let mut view = call.hub().connection(identity).await?;
-    let troubles = call.hub().troubles(identity).await?;
+    let mut troubles = call.hub().troubles(identity).await?;
     let mut history = call.hub().connection_history(identity).await?;
     let causes = call.hub().close_causes(identity).await?;
     correct_ends(call, &mut history, &causes).await;
     update_from_history(&mut view, &history);
+    if let Some(own) = call.own.get(&identity.device) {
+        troubles.retain(|it| it.first_at >= own.start());
+        history.retain(|it| it.from >= own.start());
+        view.last_ending
+            .take_if(|_| history.iter().all(|it| disconnect_info(it).is_none()));
+    }
     let cause = |entry: &history::Connection| causes.get(&entry.epoch).cloned();
     let last_ended = history
         .iter()

@@ -117,7 +117,9 @@ fn check_lock_out(call: &Call, changes: &Value) -> Result<(), ApiError> {
         .as_ref()
         .filter(|caller| caller.user().is_none());
     let is_unknown = |name: &&String| {
-        !before.service_policies.names().contains(name) && call.hub().policy(name).is_none()
+        !before.service_policies.names().contains(name)
+            && call.hub().policy(name).is_none()
+            && call.hub().limited_policy(name).is_none()
     };
     let problem = if !after.service_networks.allows(address) {
         let address = address.map(|address| address.to_canonical().to_string());

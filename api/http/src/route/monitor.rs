@@ -24,22 +24,22 @@ use crate::error::ApiError;
 
 routes! {
     GET "/devices/{id}/telemetry" ReadEvents => device_telemetry::device_page
-        ["from" "to" "order" "max" "source" "cursor" "fields"] {extension, bounds(NoBody, Query, NoGrowth)},
+        ["from" "to" "order" "max" "source" "cursor" "fields"] {own_device, extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/telemetry/latest" ReadEvents => device_telemetry::device_latest
-        {extension, bounds(NoBody, Query, NoGrowth)},
+        {own_device, extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/telemetry/series" ReadEvents => device_telemetry::device_series
-        ["field" "from" "to" "step" "aggregate" "paged" "cursor"] {extension, bounds(NoBody, Query, NoGrowth)},
+        ["field" "from" "to" "step" "aggregate" "paged" "cursor"] {own_device, extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/readings" ReadEvents => readings::page
-        ["measurement" "from" "to" "step" "aggregate" "timeZone" "cursor"] {extension, bounds(NoBody, Query, NoGrowth)},
+        ["measurement" "from" "to" "step" "aggregate" "timeZone" "cursor"] {own_device, extension, bounds(NoBody, Query, NoGrowth)},
     GET "/readings" ReadTwins => report::get
         ["measurement" "aggregate" "step" "from" "to" "timeZone" "where" "device" "by"]
-        {extension, bounds(NoBody, Query, NoGrowth)},
+        {own_devices, extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry" ReadEvents => device_telemetry::module_page
-        ["from" "to" "order" "max" "source" "cursor" "fields"] {extension, bounds(NoBody, Query, NoGrowth)},
+        ["from" "to" "order" "max" "source" "cursor" "fields"] {own_device, extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry/latest" ReadEvents => device_telemetry::module_latest
-        {extension, bounds(NoBody, Query, NoGrowth)},
+        {own_device, extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry/series" ReadEvents => device_telemetry::module_series
-        ["field" "from" "to" "step" "aggregate" "paged" "cursor"] {extension, bounds(NoBody, Query, NoGrowth)},
+        ["field" "from" "to" "step" "aggregate" "paged" "cursor"] {own_device, extension, bounds(NoBody, Query, NoGrowth)},
     GET "/admin/events"           ReadDevices    => feed::get
         ["device" "category" "level" "text" "from" "last" "cursor" "rate" "max" "wait"]
         {extension, bounds(NoBody, Unthrottled, NoGrowth)},
@@ -55,16 +55,16 @@ routes! {
         {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     GET "/messages/events/merged" ReadEvents     => telemetry::get
         ["device" "source" "partition" "text" "from" "last" "cursor" "rate" "max" "wait"]
-        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+        {own_device, extension, bounds(NoBody, Unthrottled, NoGrowth)},
     GET "/messages/events/lag"    ReadEvents     => lag::get ["consumerGroup"]
         {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/fleet/values" ReadTwins => fleet::values
         ["field" "measurement" "where" "device" "alarms" "sort" "descending" "max" "cursor"]
-        {extension, bounds(NoBody, Query, NoGrowth)},
+        {own_devices, extension, bounds(NoBody, Query, NoGrowth)},
     GET    "/fleet/fields" ReadTwins => fleet::fields
-        ["where"] {extension, bounds(NoBody, Query, NoGrowth)},
-    GET    "/measurements"        ReadTwins => measurement::list {extension, bounds(NoBody, Query, NoGrowth)},
-    GET    "/measurements/{name}" ReadTwins => measurement::get {extension, bounds(NoBody, Query, NoGrowth)},
+        ["where"] {own_devices, extension, bounds(NoBody, Query, NoGrowth)},
+    GET    "/measurements"        ReadTwins => measurement::list {any_customer, extension, bounds(NoBody, Query, NoGrowth)},
+    GET    "/measurements/{name}" ReadTwins => measurement::get {any_customer, extension, bounds(NoBody, Query, NoGrowth)},
     PUT    "/measurements/{name}" WriteConfigurations => measurement::put ["dryRun" "like" "force" "relabel"]
         {extension, audit("put measurement"), bounds(Buffered, Query, Documents)},
     DELETE "/measurements/{name}" WriteConfigurations => measurement::delete

@@ -19,7 +19,7 @@ routes! {
     GET    "/admin/roles"          ManageHub => grant::list {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     POST   "/admin/roles"          ManageHub => grant::create
         {extension, audit("grant role"), bounds(Buffered, Unthrottled, Documents)},
-    DELETE "/admin/roles"          ManageHub => grant::delete ["role" "issuer" "group" "subject"]
+    DELETE "/admin/roles"          ManageHub => grant::delete ["role" "issuer" "group" "subject" "customer"]
         {extension, audit("revoke role"), bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/users"          ManageHub => user::list {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/blocked-users"  ManageHub => block::list {extension, bounds(NoBody, Unthrottled, NoGrowth)},

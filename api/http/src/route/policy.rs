@@ -1,8 +1,12 @@
 //! `/admin/policies`: shared access policies.
 
 use actix_web::http::StatusCode;
+use roost_actors::client::HubError;
+use roost_actors::node::random;
 use roost_admin::{PolicyDocument, PolicyRequest};
-use roost_model::{Action, KeySlot, Precondition, SharedAccessPolicy};
+use roost_model::customer::Customers;
+use roost_model::document::LimitedPolicy;
+use roost_model::{Action, KeySlot, Precondition};
 use roost_service::PolicyDraft;
 use roost_service::prelude::*;
 
@@ -17,16 +21,22 @@ use crate::respond::{self, HandlerResult};
 #[cfg_attr(test, utoipa::path(get, path = "/admin/policies", operation_id = "listPolicies",
     responses((status = 200, body = Vec<PolicyDocument>))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
-    let policies = call.hub().policies();
-    let documents: Vec<_> = policies.iter().map(PolicyDocument::without_keys).collect();
-    respond::document(&documents)
+    let (whole, limited) = (
+        call.hub().policies(),
+        call.hub().documents::<LimitedPolicy>()?,
+    );
+    let all = whole
+        .iter()
+        .map(PolicyDocument::from)
+        .chain(limited.iter().map(|(_, it, _)| it.into()));
+    respond::document(&Vec::from_iter(all.map(PolicyDocument::without_keys)))
 }
 
 /// Reads a shared access policy with its keys. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/policies/{name}", operation_id = "getPolicy",
     responses((status = 200, body = PolicyDocument, headers(("ETag" = String))), (status = 404))))]
 pub(crate) async fn get(call: Call) -> HandlerResult {
-    policy_response(&call, StatusCode::OK, &existing(&call)?)
+    policy_response(&call, StatusCode::OK, existing(&call)?)
 }
 
 /// Creates or changes a shared access policy. Omitted keys are kept or generated. Before the response, every node has
@@ -44,16 +54,42 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         (status = 412), (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
-    let request: PolicyRequest = call.json().await?;
-    let name = call.params.get("name");
-    let status = match call.hub().policy(name) {
-        Some(_) => StatusCode::OK,
-        None => StatusCode::CREATED,
-    };
+    let mut request: PolicyRequest = call.json().await?;
+    let (hub, name) = (call.hub(), call.params.get("name"));
+    let status = existing(&call).map_or(StatusCode::CREATED, |_| StatusCode::OK);
+    let customers = request
+        .customers
+        .take()
+        .map(Customers::new)
+        .transpose()
+        .map_err(ApiError::invalid)?;
     let draft = check_policy(request, name)?;
-    Record::set_details(&call.request, &audit_details(&draft));
-    let policy = call.hub().put_policy(draft, precondition).await?;
-    policy_response(&call, status, &policy)
+    let limit = customers
+        .as_ref()
+        .map(|it| format!("; customers={:?}", it.names()));
+    Record::set_details(
+        &call.request,
+        &(audit_details(&draft) + &limit.unwrap_or_default()),
+    );
+    if customers.is_none() && hub.limited_policy(name).is_none() {
+        return policy_response(
+            &call,
+            status,
+            (&hub.put_policy(draft, precondition).await?).into(),
+        );
+    }
+    let policy = hub
+        .put_limited_policy(draft, customers, precondition)
+        .await?;
+    let (_, warnings) = hub.count_customer_devices(&policy.customers).await;
+    policy_response(
+        &call,
+        status,
+        PolicyDocument {
+            warnings,
+            ..(&policy).into()
+        },
+    )
 }
 
 /// Deletes a shared access policy; the last one with all permissions cannot be deleted. Roost extension.
@@ -63,7 +99,15 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
 pub(crate) async fn delete(call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let policy = existing(&call)?;
-    call.hub().delete_policy(&policy.name, precondition).await?;
+    if policy.customers.is_empty() {
+        call.hub()
+            .delete_policy(&policy.key_name, precondition)
+            .await?;
+    } else {
+        call.hub()
+            .change_limited_policy(&policy.key_name, precondition, |_| None)
+            .await?;
+    }
     respond::no_content()
 }
 
@@ -82,11 +126,19 @@ pub(crate) async fn regenerate(call: Call) -> HandlerResult {
     let slot = KeySlot::parse(call.params.get("key"))
         .ok_or_else(|| ApiError::invalid("the key to regenerate must be primary or secondary"))?;
     let policy = existing(&call)?;
-    let hub = call.hub();
-    let policy = hub
-        .regenerate_policy_key(&policy.name, slot, precondition)
+    let (hub, name) = (call.hub(), &policy.key_name);
+    if policy.customers.is_empty() {
+        let policy = hub.regenerate_policy_key(name, slot, precondition).await?;
+        return policy_response(&call, StatusCode::OK, (&policy).into());
+    }
+    let key = random::symmetric_key().map_err(HubError::from)?;
+    let replace = |mut policy: LimitedPolicy| {
+        *policy.signer.key_mut(slot) = key.clone();
+        Some(policy)
+    };
+    hub.change_limited_policy(name, precondition, replace)
         .await?;
-    policy_response(&call, StatusCode::OK, &policy)
+    policy_response(&call, StatusCode::OK, existing(&call)?)
 }
 
 /// Returns the audit details: the policy's permissions, and which keys the caller supplied.
@@ -104,19 +156,23 @@ fn audit_details(draft: &PolicyDraft) -> String {
     format!("rights={}; roles={roles}{keys}", draft.permissions)
 }
 
-fn existing(call: &Call) -> Result<SharedAccessPolicy, ApiError> {
+fn existing(call: &Call) -> Result<PolicyDocument, ApiError> {
     let name = call.params.get("name");
-    call.hub().policy(name).ok_or_else(|| {
+    let limited = || Some(PolicyDocument::from(&call.hub().limited_policy(name)?));
+    let found = call
+        .hub()
+        .policy(name)
+        .map(|it| (&it).into())
+        .or_else(limited);
+    found.ok_or_else(|| {
         let text = format!("there is no shared access policy named {name:.64}");
         ApiError::new(Code::NOT_FOUND, text)
     })
 }
 
-fn policy_response(call: &Call, status: StatusCode, policy: &SharedAccessPolicy) -> HandlerResult {
-    let document = if call.allows(Action::ReadKeys) {
-        PolicyDocument::with_keys(policy)
-    } else {
-        PolicyDocument::without_keys(policy)
-    };
+fn policy_response(call: &Call, status: StatusCode, mut document: PolicyDocument) -> HandlerResult {
+    if !call.allows(Action::ReadKeys) {
+        document = document.without_keys();
+    }
     respond::tagged(status, &document.etag, &document)
 }

@@ -40,6 +40,18 @@ pub(crate) struct Options {
     is_direct_method: bool,
     is_served_at_standby: bool,
     other_right: Option<Permissions>,
+    reach: Option<Reach>,
+}
+
+/// How a route limits its data for a caller whose role is limited to customers. A route without one refuses them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reach {
+    /// It concerns only the devices in its path or in `device=`, which the guard checks.
+    OwnDevice,
+    /// Its handler passes [`Call::customers`] to the partitions.
+    OwnDevices,
+    /// It has no data of devices.
+    AnyCustomer,
 }
 
 impl Options {
@@ -52,6 +64,7 @@ impl Options {
         is_direct_method: false,
         is_served_at_standby: false,
         other_right: None,
+        reach: None,
     };
 
     /// Marks the route as a Roost extension, on which unknown query parameters and fields are refused.
@@ -101,6 +114,21 @@ impl Options {
         self.other_right = Some(right);
         self
     }
+
+    pub(crate) const fn own_device(mut self) -> Self {
+        self.reach = Some(Reach::OwnDevice);
+        self
+    }
+
+    pub(crate) const fn own_devices(mut self) -> Self {
+        self.reach = Some(Reach::OwnDevices);
+        self
+    }
+
+    pub(crate) const fn any_customer(mut self) -> Self {
+        self.reach = Some(Reach::AnyCustomer);
+        self
+    }
 }
 
 impl Route {
@@ -139,6 +167,10 @@ impl Route {
     /// Returns the right that admits a policy without the route's action, if there is one.
     pub(crate) fn other_right(&self) -> Option<Permissions> {
         self.options.other_right
+    }
+
+    pub(crate) fn reach(&self) -> Option<Reach> {
+        self.options.reach
     }
 
     /// Returns how the route treats unknown fields in the request body.

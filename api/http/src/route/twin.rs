@@ -3,6 +3,7 @@
 use actix_web::web::Bytes;
 use roost_actors::client::TwinView;
 use roost_model::document::AppliedConfiguration;
+use roost_model::twin::SectionChange;
 use roost_model::{Identity, Precondition};
 use roost_service::prelude::*;
 
@@ -95,7 +96,7 @@ async fn change(mut call: Call, identity: Identity, mode: UpdateMode) -> Handler
     let unknown_fields = call.unknown_fields;
     let omits_empty_tags = replace && call.back_end().omits_empty_tags();
     let body = call.json_body().await?;
-    let change = offload::run(body.len(), move || {
+    let mut change = offload::run(body.len(), move || {
         let text = json::twin_text(&body, limits.max_tags_bytes + limits.max_desired_bytes)?;
         let mut request: TwinRequest = unknown_fields.read("the body", &text)?;
         if omits_empty_tags {
@@ -104,6 +105,18 @@ async fn change(mut call: Call, identity: Identity, mode: UpdateMode) -> Handler
         request.into_change(replace, precondition, &limits)
     })
     .await?;
+    // Tags also select jobs, rules and the recipients of mail. SDKs send them back unchanged with a twin that they have read.
+    if call.customers().is_some()
+        && let Some(tags) = change.tags.take()
+    {
+        let current = call.hub().twin(&identity).await?.twin;
+        let current = current.view().tags;
+        let is_unchanged = matches!(&tags, SectionChange::Merge(patch)
+            if patch.view().iter().all(|it| current.get(it.key) == Some(it.value)));
+        if !is_unchanged {
+            call.require_whole_hub("their tags are for the operator to change")?;
+        }
+    }
     twin_response(call.hub().update_twin(&identity, change).await?, Vec::new()).await
 }
 

@@ -61,13 +61,15 @@ pub(crate) async fn post(mut call: Call) -> HandlerResult {
     }
     let page = call
         .hub()
-        .query(&query, limit, continuation.as_deref())
+        .query_for(call.customers(), &query, limit, continuation.as_deref())
         .await?;
     let mut response = HttpResponse::Ok();
     response
         .insert_header((header::CONTENT_TYPE, JSON))
-        .insert_header((ITEM_TYPE, item_type(page.twins, &query)))
-        .insert_header((PLAN, plan_header(&page.plan)));
+        .insert_header((ITEM_TYPE, item_type(page.twins, &query)));
+    if call.customers().is_none() {
+        response.insert_header((PLAN, plan_header(&page.plan)));
+    }
     if let Some(token) = page.continuation {
         response.insert_header((CONTINUATION, token));
     }

@@ -24,6 +24,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
             .iter()
             .map(|action| action.to_string())
             .collect(),
+        customers: principal.customer_rights.action_names(),
         expires_at: principal.expires_at().to_iso(),
         ..WhoAmI::default()
     };

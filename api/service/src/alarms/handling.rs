@@ -13,12 +13,14 @@ use roost_model::alarm::{
     AlarmAction, AlarmFilter, AlarmId, AlarmMute, AlarmMutes, AlarmNote, AlarmRecord, AlarmRefusal,
     ValueCause,
 };
+use roost_model::customer::{Customers, OwnDevices};
 use roost_model::page::{PageRange, SortedPage};
-use roost_model::{DeviceId, ErrorCode, Identity, Level, PartitionId, Precondition, Timestamp};
+use roost_model::{DeviceId, ErrorCode, Identity, Level, Precondition, Timestamp};
 use roost_partition::operation::HandleAlarms;
 use tokio::time::timeout;
 
 use super::AlarmsExt as _;
+use crate::customers::CustomersExt as _;
 
 /// How long the search for the deleted devices of mutes may take.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -41,7 +43,10 @@ pub impl HubClient {
         range: PageRange,
         with_latest_values: bool,
     ) -> Result<SortedPage<(AlarmRecord, Option<ValueCause>)>, HubError> {
-        if let Some(rule) = &filter.rule {
+        // Customers do not learn which rules exist.
+        if let Some(rule) = &filter.rule
+            && filter.customers.is_empty()
+        {
             self.alarm_rule(rule)?;
         }
         let mut page = SortedPage::new(&range);
@@ -52,7 +57,10 @@ pub impl HubClient {
         };
         if let Some(device) = request.filter.device.clone() {
             let partition = self.partition_of_name(device.as_str());
-            self.identity(&Identity::device(device)).await?;
+            match request.filter.customers.get() {
+                Some(customers) => drop(self.require_own_devices(customers, vec![device]).await?),
+                None => drop(self.identity(&Identity::device(device)).await?),
+            }
             return self.ask(partition, request).await;
         }
         let parts = match device_prefix {
@@ -68,6 +76,7 @@ pub impl HubClient {
 
     /// Applies an action to alarms, each with the time at which it must have been raised, and adds `note` unless it is
     /// empty. Returns the alarms that were left unchanged. After a failure, the request can be repeated.
+    /// With `customers`, the devices of others have no open alarms.
     ///
     /// # Errors
     /// 400004 for an invalid note, and for no or too many alarms.
@@ -75,7 +84,7 @@ pub impl HubClient {
         &self,
         alarms: Vec<(AlarmId, Option<Timestamp>)>,
         action: AlarmAction,
-        by: &str,
+        (by, customers): (&str, Option<&Customers>),
         note: &str,
     ) -> Result<Vec<(AlarmId, AlarmRefusal)>, HubError> {
         let note = note.trim();
@@ -89,33 +98,47 @@ pub impl HubClient {
                 alarms.len()
             )));
         }
-        let mut by_partition = BTreeMap::<PartitionId, Vec<_>>::new();
-        for (id, since) in alarms {
-            if id.rule.len() + id.sensor.len() > MAX_NAME_BYTES {
-                return Err(invalid("the name of a rule or a sensor is too long"));
-            }
-            by_partition
-                .entry(self.partition_of_name(id.device.as_str()))
-                .or_default()
-                .push((id, since));
+        if alarms
+            .iter()
+            .any(|(id, _)| id.rule.len() + id.sensor.len() > MAX_NAME_BYTES)
+        {
+            return Err(invalid("the name of a rule or a sensor is too long"));
         }
-        let requests = by_partition.clone().into_iter().map(|(partition, alarms)| {
+        let mut own = OwnDevices::new();
+        if let Some(customers) = customers {
+            let devices = alarms.iter().map(|(id, _)| id.device.clone()).collect();
+            own = self.own_devices(customers, devices).await?;
+        }
+        let (mut groups, mut refused) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        for (id, since) in alarms {
+            let by = match own.get(&id.device) {
+                Some(ownership) => Customers::from(ownership).attribute(by),
+                None if customers.is_none() => by.to_owned(),
+                None => {
+                    refused.push((id, AlarmRefusal::NotOpen));
+                    continue;
+                }
+            };
+            let partition = self.partition_of_name(id.device.as_str());
+            groups.entry((partition, by)).or_default().push((id, since));
+        }
+        let requests = groups.clone().into_iter().map(|((partition, by), alarms)| {
+            let (hub, note) = (String::new(), note.to_owned());
             self.ask(
                 partition,
                 HandleAlarms {
-                    hub: String::new(),
+                    hub,
                     alarms,
                     action,
-                    by: by.to_owned(),
-                    note: note.to_owned(),
+                    by,
+                    note,
                 },
             )
         });
         let refusals = try_join_all(requests).await?.into_iter().flatten();
-        let pairs = by_partition.into_values().flatten().zip(refusals);
-        Ok(pairs
-            .filter_map(|((id, _), refusal)| Some((id, refusal?)))
-            .collect())
+        let pairs = groups.into_values().flatten().zip(refusals);
+        refused.extend(pairs.filter_map(|((id, _), refusal)| Some((id, refusal?))));
+        Ok(refused)
     }
 
     /// Returns the mutes that have not ended.
@@ -126,17 +149,52 @@ pub impl HubClient {
         mutes
     }
 
-    /// Like [`Self::alarm_mutes`], without the devices that have been deleted, and the mutes that name only those.
-    async fn effective_mutes(&self) -> AlarmMutes {
+    /// Like [`Self::alarm_mutes`], without the devices that have been deleted, and the mutes that name only those. With
+    /// `customers`, returns only the mutes whose devices are all theirs.
+    ///
+    /// # Errors
+    /// Only with `customers`.
+    async fn effective_mutes(&self, customers: Option<&Customers>) -> Result<AlarmMutes, HubError> {
         let mut mutes = self.alarm_mutes();
-        mutes.remove_devices(&deleted_devices(self, &mutes).await);
+        let Some(customers) = customers else {
+            mutes.remove_devices(&deleted_devices(self, &mutes).await);
+            return Ok(mutes);
+        };
+        let named = BTreeSet::from_iter(mutes.by_id.values().flat_map(|it| &it.devices));
+        let own = self
+            .own_devices(customers, named.into_iter().cloned().collect())
+            .await?;
         mutes
+            .by_id
+            .retain(|_, mute| mute.devices.iter().any(|it| own.contains_key(it)));
+        if mutes
+            .by_id
+            .values()
+            .flat_map(|it| &it.devices)
+            .any(|it| !own.contains_key(it))
+        {
+            mutes.remove_devices(&deleted_devices(self, &mutes).await);
+        }
+        mutes
+            .by_id
+            .retain(|_, mute| mute.devices.iter().all(|it| own.contains_key(it)));
+        for mute in mutes.by_id.values_mut() {
+            // A mute moves with its device, but the words of the former customer do not.
+            if mute
+                .devices
+                .iter()
+                .any(|it| mute.author.at < own[it].start())
+            {
+                (mute.author.by, mute.note) = Default::default();
+            }
+        }
+        Ok(mutes)
     }
 
     /// Stores a mute, whose `author` has the present time, and returns its id.
     ///
     /// # Errors
-    /// 400004 for an invalid mute and past a limit, 404000 for an unknown rule, 404001 for an unknown device.
+    /// 400004 for an invalid mute and past a limit, 409000 past one on customers, 404000 for an unknown rule, 404001 for an unknown device.
     async fn mute_alarms(&self, mute: &AlarmMute) -> Result<u64, HubError> {
         if mute.window().is_some() {
             self.require_level(Level::V0_8, "recurring mutes")?;
@@ -144,10 +202,20 @@ pub impl HubClient {
         let deleted = deleted_devices(self, &self.alarm_mutes()).await;
         let add = |mutes: &mut AlarmMutes| {
             mutes.remove_devices(&deleted);
+            let room = mutes.check_room_for(mute);
+            room.map_err(|reason| HubError::new(ErrorCode::GenericConflict, reason))?;
             mutes.add(mute.clone()).map_err(invalid)
         };
         add(&mut self.alarm_mutes())?;
+        if mute
+            .rule
+            .as_ref()
+            .is_some_and(|it| it.len() > MAX_NAME_BYTES)
+        {
+            return Err(invalid("the name of the rule is too long"));
+        }
         if let Some(rule) = &mute.rule
+            && mute.customers.is_empty()
             && !self.alarm_rule(rule)?.has_sensors()
             && mute.sensor.is_some()
         {

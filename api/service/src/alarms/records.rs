@@ -15,6 +15,7 @@ use roost_model::alarm::{
     Acknowledgement, AlarmAction, AlarmRecord, AlarmRefusal, DryRun, DryRunFindings,
     HistoryPosition, PastAlarm,
 };
+use roost_model::customer::{Customers, Ownership};
 use roost_model::document::{AlarmRuleSpec, RuleOptions};
 use roost_model::{DeviceId, ErrorCode, Timestamp};
 use roost_partition::AcknowledgeAlarm;
@@ -30,7 +31,7 @@ const MAX_HISTORY_PAGE: usize = 1000;
 #[ext(AlarmRecordsExt)]
 pub impl HubClient {
     /// Records that `by` has acknowledged an open alarm, unless somebody has, and returns the alarm. Under a rule
-    /// with `per`, acknowledges those of all of the device's sensors, and returns the first.
+    /// with `per`, acknowledges those of all of the device's sensors, and returns the first. `ownership` is given if the caller is a customer.
     ///
     /// # Errors
     /// 404000 if it is not open, 404001 for an unknown device. 412001 if `since` is given and the alarm was raised at
@@ -39,7 +40,7 @@ pub impl HubClient {
         &self,
         device: &DeviceId,
         rule: &str,
-        by: &str,
+        (by, ownership): (&str, Option<&Ownership>),
         since: Option<Timestamp>,
     ) -> Result<AlarmRecord, HubError> {
         let not_open = || {
@@ -47,6 +48,8 @@ pub impl HubClient {
             HubError::new(ErrorCode::GenericNotFound, reason)
         };
         let mut alarms = alarms_of(self, device, rule).await?;
+        alarms.retain(|alarm| ownership.is_none_or(|it| alarm.is_visible_to(it)));
+        let by = &ownership.map_or_else(|| by.to_owned(), |it| Customers::from(it).attribute(by));
         alarms.first().ok_or_else(not_open)?;
         alarms.retain(|alarm| since.is_none_or(|since| since == alarm.since));
         let Some(mut alarm) = alarms.first().cloned() else {
@@ -62,7 +65,7 @@ pub impl HubClient {
                 .iter()
                 .map(|alarm| (alarm.id(), Some(alarm.since)))
                 .collect();
-            self.handle_alarms(ids, AlarmAction::Acknowledge, by, "")
+            self.handle_alarms(ids, AlarmAction::Acknowledge, (by, None), "")
                 .await?;
         } else {
             let request = AcknowledgeAlarm {
@@ -97,6 +100,7 @@ pub impl HubClient {
         &self,
         rule: Option<&str>,
         (device, device_prefix): (Option<&DeviceId>, &str),
+        customers: Option<&Customers>,
         before: Option<HistoryPosition>,
         limit: usize,
     ) -> Result<(Vec<PastAlarm>, Option<HistoryPosition>), HubError> {
@@ -108,6 +112,7 @@ pub impl HubClient {
             partitions = ranges.into_iter().map(|(partition, _)| partition).collect();
         }
         let request = ReadPastAlarms {
+            customers: customers.cloned().into(),
             rule: rule.map(str::to_owned),
             device: device.cloned(),
             before,

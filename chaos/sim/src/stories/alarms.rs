@@ -13,7 +13,14 @@ use super::*;
 /// Waits until the device has at least `count` alarm events, and returns the `opType` of each, oldest first.
 async fn operations(hub: HubClient, count: usize) -> Vec<String> {
     loop {
-        let mut query = hub.history_queries(&device()).await.unwrap().remove(0);
+        let mut query = hub
+            .history_queries(
+                &device(),
+                roost_model::Timestamp::NEVER..roost_model::Timestamp::MAX,
+            )
+            .await
+            .unwrap()
+            .remove(0);
         query.sources = vec![EventKind::DeviceAlarm.name().to_owned()];
         query.newest_first = false;
         let (events, _) = hub.history_page(&query, 100, None).await.unwrap();
@@ -139,8 +146,9 @@ fn each_value_raises_or_clears_exactly_once_while_leaders_crash() {
     assert_eq!(found, expected);
     let (acknowledged, past) = command(&mut world, edge.0, |_| async move {
         let id = device().device;
-        let acknowledged = Box::pin(hub.acknowledge_alarm(&id, "r", "operator", None)).await;
-        let history = Box::pin(hub.alarm_history(None, (Some(&id), ""), None, 100)).await;
+        let acknowledged =
+            Box::pin(hub.acknowledge_alarm(&id, "r", ("operator", None), None)).await;
+        let history = Box::pin(hub.alarm_history(None, (Some(&id), ""), None, None, 100)).await;
         (acknowledged.unwrap(), history.unwrap().0)
     });
     let alarms = past

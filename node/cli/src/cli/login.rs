@@ -107,6 +107,7 @@ impl LoginArgs {
         outln!("{}", Paint::stdout().good("signed in"));
         whoami::print(&caller);
         if caller.roles.is_empty()
+            && caller.customers.is_empty()
             && let Some(groups) = roost_edge::explain_token_groups(&token, settings(&issuer))
         {
             input::warn(&groups);

@@ -19,6 +19,7 @@ Examples:
   roost policy list
   roost policy create dashboards --rights ServiceConnect
   roost policy create grafana --role reader        read-only, without devices' keys
+  roost policy create acme-portal --role reader --customer acme
   roost policy show dashboards --keys              its connection strings
   roost policy rotate-key dashboards secondary     then move its users, then rotate primary
   roost policy update dashboards --rights ServiceConnect,RegistryRead
@@ -144,7 +145,11 @@ async fn put(
 fn permissions(policy: &PolicyDocument) -> String {
     let rights = Some(policy.rights.clone()).filter(|rights| !rights.is_empty());
     let roles = policy.roles.iter().map(|role| format!("role {role}"));
-    Vec::from_iter(rights.into_iter().chain(roles)).join(", ")
+    let all = Vec::from_iter(rights.into_iter().chain(roles)).join(", ");
+    match policy.customers.as_slice() {
+        [] => all,
+        customers => format!("{all}, for the devices of {}", customers.join(", ")),
+    }
 }
 
 /// Prints a policy with the connection strings of these of its keys.

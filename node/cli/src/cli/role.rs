@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use roost::output::{Paint, Table, out, outln, pretty_json};
-use roost_admin::oidc::RoleGrant;
+use roost_admin::oidc::{LimitedGrantResult, RoleGrant};
 
 use super::{input, user};
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -14,6 +14,7 @@ const EXAMPLES: &str = "\
 Examples:
   roost role grant reader --issuer staff --group support
   roost role grant owner --issuer staff --subject 6f1c0a52
+  roost role grant reader --issuer staff --group /acme --customer acme
   roost role list
   roost role revoke reader --issuer staff --group support
 
@@ -56,6 +57,9 @@ struct GrantArgs {
     /// The `sub` claim of one user, as `roost user list` shows it
     #[arg(long)]
     subject: Option<String>,
+    /// Only for the devices with this value in the tag `customer`; may be repeated
+    #[arg(long, value_name = "NAME")]
+    customer: Vec<String>,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -65,8 +69,21 @@ impl RoleArgs {
         match self.command {
             RoleCommand::Grant(args) => {
                 let client = ServiceClient::new(&args.target.resolve()?)?;
-                client.send_json(Method::POST, PATH, &args.grant()).await?;
-                outln!("{} {}", Paint::stdout().good("granted"), args.role);
+                let response = client.send_json(Method::POST, PATH, &args.grant()).await?;
+                let mut result = LimitedGrantResult::default();
+                if !args.customer.is_empty() {
+                    result = response.json().await?;
+                }
+                let count = result
+                    .devices
+                    .map(|count| format!("; devices: {count}"))
+                    .unwrap_or_default();
+                outln!(
+                    "{} {}{count}",
+                    Paint::stdout().good("granted"),
+                    args.describe()
+                );
+                result.warnings.iter().for_each(|it| input::warn(it));
                 if let Some(subject) = &args.subject
                     && let Some(warning) = user::check_subject(&client, &args.issuer, subject).await
                 {
@@ -75,8 +92,12 @@ impl RoleArgs {
             }
             RoleCommand::Revoke(args) => {
                 let client = ServiceClient::new(&args.target.resolve()?)?;
-                client.delete_matching(PATH, &args.grant()).await?;
-                outln!("{} {}", Paint::stdout().good("revoked"), args.role);
+                let mut query = vec![("role", &args.role), ("issuer", &args.issuer)];
+                query.extend(args.group.iter().map(|it| ("group", it)));
+                query.extend(args.subject.iter().map(|it| ("subject", it)));
+                query.extend(args.customer.iter().map(|it| ("customer", it)));
+                client.delete_matching(PATH, &query).await?;
+                outln!("{} {}", Paint::stdout().good("revoked"), args.describe());
             }
             RoleCommand::List { json, target } => list(&target, json).await?,
         }
@@ -91,6 +112,14 @@ impl GrantArgs {
             issuer: self.issuer.clone(),
             group: self.group.clone(),
             subject: self.subject.clone(),
+            customers: Some(self.customer.clone()).filter(|it| !it.is_empty()),
+        }
+    }
+
+    fn describe(&self) -> String {
+        match self.customer.as_slice() {
+            [] => self.role.clone(),
+            customers => format!("{} for {}", self.role, customers.join(", ")),
         }
     }
 }
@@ -102,13 +131,17 @@ async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
         outln!("{}", pretty_json(&grants)?);
         return Ok(());
     }
-    let mut table = Table::new(["role", "issuer", "group", "subject"]);
+    let mut table = Table::new(["role", "issuer", "group", "subject", "customers"]);
     for grant in grants.iter() {
         table.row([
             grant.role.clone(),
             grant.issuer.clone(),
             grant.group.clone().unwrap_or_default(),
             grant.subject.clone().unwrap_or_default(),
+            grant
+                .customers
+                .as_ref()
+                .map_or_else(|| "(whole hub)".to_owned(), |it| it.join(", ")),
         ]);
     }
     out!("{table}");

@@ -58,10 +58,16 @@ pub(super) fn print(caller: &WhoAmI) {
         ("groups", caller.groups.join(", ").as_str()),
         (permissions, caller.rights.as_str()),
         ("roles", caller.roles.join(", ").as_str()),
+        (
+            "customers",
+            Vec::from_iter(caller.customers.keys().cloned())
+                .join(", ")
+                .as_str(),
+        ),
     ] {
         print_field(&format!("{label:<width$}"), value);
     }
-    if caller.subject.is_some() && caller.roles.is_empty() {
+    if caller.subject.is_some() && caller.roles.is_empty() && caller.customers.is_empty() {
         input::warn("you have no role; the hub's owner gives one with `roost role grant`");
     }
 }

@@ -245,6 +245,7 @@ impl std::fmt::Display for Refusal {
             }
             // These messages already say what to do, so no advice is added.
             (401, _) if self.reason == Some(ReasonCode::AccessList) => Ok(()),
+            (401, _) if self.reason == Some(ReasonCode::LimitedToCustomers) => Ok(()),
             (401, None) if self.reason == Some(ReasonCode::ClusterKey) => Ok(()),
             (401, Some(clock_lag)) => write!(
                 f,
@@ -359,6 +360,12 @@ impl ServiceError {
     /// Returns whether the key is valid but lacks the rights, which waiting does not change.
     pub(crate) fn lacks_rights(&self) -> bool {
         matches!(self, Self::Refused(refusal) if refusal.is(ErrorCode::IotHubUnauthorizedAccess))
+    }
+
+    /// Returns whether the request concerns more than the devices of the caller's customers.
+    pub(crate) fn is_limited_to_customers(&self) -> bool {
+        self.refusal()
+            .is_some_and(|it| it.reason == Some(ReasonCode::LimitedToCustomers))
     }
 
     /// Returns whether the hub responded with 404.

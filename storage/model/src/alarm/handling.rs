@@ -4,12 +4,16 @@ use bincode::{Decode, Encode};
 
 use super::details::AlarmNote;
 use super::record::AlarmRecord;
+use crate::codec::Extension;
+use crate::customer::Customers;
 use crate::document::Severity;
 use crate::id::DeviceId;
 
 /// Selects open alarms. A field that is `None` selects all.
 #[derive(Debug, Clone, Default, Encode, Decode)]
 pub struct AlarmFilter {
+    /// Restricts the list to the devices of these customers, and to their part of the history. Since level 11.
+    pub customers: Extension<Customers>,
     pub rule: Option<String>,
     pub device: Option<DeviceId>,
     pub severity: Option<Severity>,
@@ -41,6 +45,7 @@ pub enum AlarmRefusal {
 }
 
 impl AlarmFilter {
+    /// Checks all fields but `customers`, which needs the device's twin.
     pub fn matches(&self, alarm: &AlarmRecord) -> bool {
         self.rule.as_ref().is_none_or(|rule| *rule == alarm.rule)
             && self

@@ -7,6 +7,7 @@ use bincode::{Decode, Encode};
 
 use super::details::{Acknowledgement, AlarmId, AlarmNote};
 use crate::codec::Extension;
+use crate::customer::Customers;
 use crate::document::{Document, DocumentKind, InvalidDocument};
 use crate::duration;
 use crate::id::DeviceId;
@@ -14,6 +15,9 @@ use crate::job::Window;
 use crate::time::Timestamp;
 
 const MAX_MUTES: usize = 200;
+/// Customers together get half of the mutes and of the devices, so that the operator can still mute.
+const CUSTOMERS_DIVISOR: usize = 2;
+const MAX_MUTES_PER_CUSTOMER: usize = 10;
 const MAX_DURATION: Duration = Duration::from_secs(30 * 24 * 3600);
 const MAX_SENSOR_BYTES: usize = 256;
 
@@ -29,6 +33,8 @@ pub struct AlarmMutes {
 pub struct AlarmMute {
     /// Empty for all devices.
     pub devices: BTreeSet<DeviceId>,
+    /// The owners of the devices, if the author is limited to those. Since level 11.
+    pub customers: Extension<Customers>,
     pub rule: Option<String>,
     pub sensor: Option<String>,
     /// [`Timestamp::MAX`] for a recurring mute.
@@ -52,6 +58,44 @@ impl AlarmMutes {
         self.last_id += 1;
         self.by_id.insert(self.last_id, mute);
         self.validate()
+    }
+
+    /// Checks that the limits on the mutes of customers leave room for another.
+    ///
+    /// # Errors
+    /// Names the limit.
+    pub fn check_room_for(&self, new: &AlarmMute) -> Result<(), String> {
+        let Some(customers) = new.customers.get() else {
+            return Ok(());
+        };
+        let current = self.by_id.values().filter(|it| it.until > new.author.at);
+        let others = Vec::from_iter(current.filter(|it| !it.customers.is_empty()));
+        let count = |name| {
+            let owners = others.iter().filter_map(|it| it.customers.get());
+            owners
+                .flat_map(Customers::iter)
+                .filter(|it| *it == name)
+                .count()
+        };
+        if let Some(name) = customers
+            .iter()
+            .find(|it| count(*it) >= MAX_MUTES_PER_CUSTOMER)
+        {
+            return Err(format!(
+                "{name} has the maximum of {MAX_MUTES_PER_CUSTOMER} mutes: end one"
+            ));
+        }
+        let devices = others.iter().map(|it| it.devices.len()).sum::<usize>() + new.devices.len();
+        let (max_mutes, max_devices) = (
+            MAX_MUTES / CUSTOMERS_DIVISOR,
+            Self::MAX_DEVICES / CUSTOMERS_DIVISOR,
+        );
+        if others.len() >= max_mutes || devices > max_devices {
+            return Err(format!(
+                "a hub's customers together have at most {max_mutes} mutes, which name at most {max_devices} devices"
+            ));
+        }
+        Ok(())
     }
 
     /// Removes devices from all mutes, and the mutes that name no others.
@@ -159,6 +203,7 @@ mod tests {
         };
         AlarmMute {
             devices: BTreeSet::new(),
+            customers: Extension::default(),
             rule: Some("door".to_owned()),
             sensor: None,
             until: Timestamp::MAX,

@@ -8,6 +8,7 @@ use serde_json::{Map, Value as Json, json};
 use super::details::{Acknowledgement, AlarmDetails, AlarmField, AlarmId};
 use super::{Alarm, ClearReason};
 use crate::codec::{self, CodecError};
+use crate::customer::Ownership;
 use crate::document::Severity;
 use crate::duration;
 use crate::excerpt::shorten;
@@ -182,6 +183,19 @@ impl AlarmRecord {
             AlarmCause::Value(cause) => cause.message_at,
             AlarmCause::SilentField { .. } => self.details.progress.seen_at,
         }
+    }
+
+    /// Returns the time of the values that have raised the alarm, or else that at which it was raised.
+    pub fn began_at(&self) -> Timestamp {
+        match &self.cause {
+            AlarmCause::Value(cause) => cause.message_at,
+            AlarmCause::Silence { .. } | AlarmCause::SilentField { .. } => self.since,
+        }
+    }
+
+    /// Returns whether the customer who has a device with this id may see the alarm.
+    pub fn is_visible_to(&self, owner: &Ownership) -> bool {
+        self.generation == owner.generation && self.began_at() >= owner.since
     }
 
     /// Returns the fields that an [`Alarm`] has. An alarm on values gets a `silent_for` of zero.

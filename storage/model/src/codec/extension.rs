@@ -28,6 +28,17 @@ impl<F> Extension<F> {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    /// Returns the value of an extension that is a single optional field.
+    pub fn get(&self) -> Option<&F> {
+        self.0.first()
+    }
+}
+
+impl<F> From<Option<F>> for Extension<F> {
+    fn from(field: Option<F>) -> Self {
+        Self(Vec::from_iter(field))
+    }
 }
 
 impl<F> Default for Extension<F> {

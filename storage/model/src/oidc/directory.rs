@@ -11,6 +11,7 @@ use thiserror::Error;
 use super::issuer::{Grantee, Issuer};
 use super::known_users::{KnownUser, KnownUsers};
 use super::{InvalidIssuer, check_text};
+use crate::customer::Customers;
 use crate::limits::{MAX_BLOCKED_USERS, MAX_CLAIM_BYTES, MAX_ISSUERS, MAX_ROLE_GRANTS};
 use crate::role::{Role, Roles};
 use crate::user::User;
@@ -82,7 +83,7 @@ impl UserDirectory {
     pub fn depends_on(&self, user: &KnownUser) -> bool {
         let names_user = |issuer: &Issuer| {
             user.subjects().any(|subject| {
-                issuer.blocked.contains(subject) || issuer.subjects.contains_key(subject)
+                issuer.blocked.contains(subject) || issuer.has_grant(Grantee::Subject(subject))
             })
         };
         let mut issuers = self.issuers.values();
@@ -129,7 +130,8 @@ impl UserDirectory {
     /// The result is invalid, or the grants would pass to the users of another provider.
     pub fn with_issuer(mut self, name: &str, mut issuer: Issuer) -> Result<Self, InvalidIssuer> {
         if let Some(old) = self.issuers.remove(name) {
-            let has_users = old.grants().next().is_some() || !old.blocked.is_empty();
+            let has_users =
+                old.grants().next().is_some() || !old.limited.is_empty() || !old.blocked.is_empty();
             if has_users && old.settings.url != issuer.settings.url {
                 return Err(InvalidIssuer(format!(
                     "the grants and blocks of the issuer {name} are for users of {}: \
@@ -142,6 +144,7 @@ impl UserDirectory {
                 issuer.secret = old.secret;
             }
             issuer.groups = old.groups;
+            issuer.limited = old.limited;
             issuer.subjects = old.subjects;
             issuer.blocked = old.blocked;
         }
@@ -179,10 +182,26 @@ impl UserDirectory {
         self.check().map(|()| self)
     }
 
-    /// Revokes a role, if it is granted.
+    /// Revokes a role for some customers.
+    #[must_use]
+    pub fn without_limited_grant(
+        mut self,
+        issuer: &str,
+        grantee: Grantee<'_>,
+        role: Role,
+        customers: &Customers,
+    ) -> Self {
+        if let Some(issuer) = self.issuers.get_mut(issuer) {
+            issuer.revoke_limited(grantee, role, Some(customers));
+        }
+        self
+    }
+
+    /// Revokes a role, for the whole hub and for all customers.
     #[must_use]
     pub fn without_grant(mut self, issuer: &str, grantee: Grantee<'_>, role: Role) -> Self {
         if let Some(issuer) = self.issuers.get_mut(issuer) {
+            issuer.revoke_limited(grantee, role, None);
             let roles = issuer.roles_of(grantee);
             issuer.set_roles(
                 grantee,
@@ -216,7 +235,7 @@ impl UserDirectory {
         self
     }
 
-    fn issuer_mut(&mut self, name: &str) -> Result<&mut Issuer, InvalidIssuer> {
+    pub(super) fn issuer_mut(&mut self, name: &str) -> Result<&mut Issuer, InvalidIssuer> {
         check_name(name)?;
         self.issuers
             .get_mut(name)
@@ -250,7 +269,7 @@ impl UserDirectory {
                 check_text("a group or subject", text, MAX_CLAIM_BYTES)?;
             }
         }
-        Ok(())
+        self.check_limited_grants()
     }
 
     fn check_audience(&self, name: &str, issuer: &Issuer) -> Result<(), InvalidIssuer> {

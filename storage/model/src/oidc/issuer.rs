@@ -9,6 +9,8 @@ use bincode::{Decode, Encode};
 
 use super::provider::Provider;
 use super::{InvalidIssuer, check_text, check_url};
+use crate::codec::Extension;
+use crate::customer::Customers;
 use crate::etag::ETag;
 use crate::id::HubName;
 use crate::key::SymmetricKey;
@@ -21,6 +23,8 @@ use crate::routing::Secret;
 pub struct Issuer {
     pub settings: IssuerSettings,
     pub provider: Provider,
+    /// Since level 11. An earlier release cannot decode these, so it never takes one for a grant of the whole hub.
+    pub(super) limited: Extension<LimitedGrant>,
     /// A random, non-zero number that each sign-in records. Changing it invalidates all earlier sign-ins.
     pub generation: u64,
     pub(super) secret: SymmetricKey,
@@ -56,6 +60,15 @@ pub enum Grantee<'a> {
     Subject(&'a str),
 }
 
+/// A role for the devices of some customers. An issuer has at most one for each grantee and role.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(super) struct LimitedGrant {
+    pub(super) is_group: bool,
+    pub(super) name: String,
+    pub(super) role: Role,
+    pub(super) customers: Customers,
+}
+
 impl Issuer {
     /// Creates an issuer without grants. `secret` must be random.
     pub fn new(settings: IssuerSettings, provider: Provider, secret: SymmetricKey) -> Self {
@@ -63,6 +76,7 @@ impl Issuer {
         Self {
             settings,
             provider,
+            limited: Extension::default(),
             generation: u64::from_le_bytes(std::array::from_fn(|index| hash[index])).max(1),
             secret,
             groups: BTreeMap::new(),
@@ -76,7 +90,7 @@ impl Issuer {
         self.secret.sign(format!("cookie {hub}").as_bytes()).into()
     }
 
-    /// Returns all grants, those of groups first.
+    /// Returns all grants for the whole hub, those of groups first.
     pub fn grants(&self) -> impl Iterator<Item = (Grantee<'_>, Role)> {
         let groups = self
             .groups
@@ -98,6 +112,11 @@ impl Issuer {
             Grantee::Subject(name) => self.subjects.get(name),
         };
         roles.copied().unwrap_or_default()
+    }
+
+    /// Returns whether `grantee` has a role, for the whole hub or for customers.
+    pub fn has_grant(&self, grantee: Grantee<'_>) -> bool {
+        !self.roles_of(grantee).is_empty() || self.limited_grants().any(|it| it.0 == grantee)
     }
 
     /// Returns the subjects of the blocked users.

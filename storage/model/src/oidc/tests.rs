@@ -3,6 +3,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::customer::Customers;
 use crate::document::{Document as _, DocumentKind, StoredDocument};
 use crate::limits::*;
 use crate::routing::Secret;
@@ -342,4 +343,51 @@ fn sign_ins_end_when_id_tokens_are_forbidden_but_not_when_they_are_allowed() {
     assert!(allowed.roles(&user).is_ok());
     let forbidden = allowed.with_issuer("corp", issuer(URL, "hub", 3)).unwrap();
     assert_eq!(forbidden.roles(&user), Err(UserRefused::IssuerChanged));
+}
+
+#[test]
+fn a_limited_grant_gives_no_role_and_ends_by_customer_or_with_its_user() {
+    let customers = |names: &str| Customers::new(names.split(' ').map(str::to_owned)).unwrap();
+    let (ops, role) = (Grantee::Group("ops"), Role::Contributor);
+    let granted = || {
+        let first = directory().with_limited_grant("corp", ops, role, customers("a"));
+        let both = first
+            .unwrap()
+            .with_limited_grant("corp", ops, role, customers("b"));
+        both.unwrap()
+    };
+    let user = test_user(&granted(), "corp");
+    assert_eq!(granted().roles(&user), Ok(Role::Reader.into()));
+    let without = |names| granted().without_limited_grant("corp", ops, role, &customers(names));
+    let replaced = granted()
+        .with_issuer("corp", issuer(URL, "hub", 2))
+        .unwrap();
+    let recreated = granted()
+        .without_issuer("corp")
+        .with_issuer("corp", issuer(URL, "hub", 1));
+    for (directory, expected) in [
+        (granted(), "a b"),
+        (replaced, "a b"),
+        (without("a c"), "b"),
+        (without("a b"), ""),
+        (granted().without_grant("corp", ops, role), ""),
+        (granted().with_block("corp", "ada").unwrap(), ""),
+        (recreated.unwrap(), ""),
+    ] {
+        let stored = StoredDocument {
+            etag: ETag::default(),
+            bytes: directory.encode_stored().into(),
+        };
+        let rights = stored
+            .read::<UserDirectory>()
+            .unwrap()
+            .customer_rights(&user);
+        assert_eq!(
+            Vec::from_iter(rights.action_names().into_keys()).join(" "),
+            expected
+        );
+    }
+    assert_eq!(without("a b").encode_stored(), directory().encode_stored());
+    let owner = directory().with_limited_grant("corp", ops, Role::Owner, customers("a"));
+    assert_refused(owner, "reader");
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::fields::MAX_NAME_BYTES;
 use crate::body::number_in;
 use crate::codec::Extension;
+use crate::customer::Customers;
 use crate::id::{DeviceId, ModuleId};
 use crate::page::{PageRange, SortedPage};
 use crate::query::{Program, Source};
@@ -18,6 +19,8 @@ use crate::time::Timestamp;
 pub struct FleetQuery {
     /// The columns, named as in a device's history, or with the [placeholder](crate::id::DEVICE_PLACEHOLDER).
     pub fields: Vec<String>,
+    /// Restricts the table to the devices of these customers, and to their part of the history. Since level 11.
+    pub customers: Extension<Customers>,
     /// The condition of a twin query. Empty for all devices.
     pub condition: String,
     /// Restricts the table to these devices, unless it is empty.

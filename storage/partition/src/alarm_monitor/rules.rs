@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use roost_model::Timestamp;
 use roost_model::alarm::{Alarm, AlarmCause, AlarmMutes, AlarmRecord, ClearReason};
 use roost_model::document::{AlarmRule, AlarmRules};
 use roost_model::query::{Lookup, Program};
+use roost_model::{Level, Timestamp};
 
 use crate::error::PartitionError;
 use crate::op::AlarmChange;
@@ -27,6 +27,7 @@ pub(super) struct CompiledRules {
     /// Since when the partition has been able to receive messages.
     available_since: Timestamp,
     pub(super) mutes: AlarmMutes,
+    pub(super) level: Level,
 }
 
 #[derive(Debug)]
@@ -79,6 +80,7 @@ impl CompiledRules {
             last_created_at: rules.last_created_at,
             available_since,
             mutes: AlarmMutes::default(),
+            level: Level::FLOOR,
         })
     }
 
@@ -210,6 +212,8 @@ impl CompiledRules {
         };
         if !row.is_enabled() {
             return Some(ClearReason::DeviceDisabled);
+        } else if self.level >= Level::V0_8 && alarm.began_at() < row.handed_over_at(now) {
+            return Some(ClearReason::HandedOver);
         } else if !compiled.matches(row) {
             return Some(ClearReason::NoLongerMatched);
         } else if compiled.rule.revision() != alarm.revision() {

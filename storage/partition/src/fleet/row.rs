@@ -41,7 +41,7 @@ pub(super) struct Cell {
     pub(super) arrived_at: Timestamp,
     pub(super) generation: Generation,
     /// That of the reading. The newest one wins, and then the last to arrive.
-    time: Timestamp,
+    pub(super) time: Timestamp,
     pub(super) value: Json,
     module: Option<Box<ModuleId>>,
 }

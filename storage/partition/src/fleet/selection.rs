@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use roost_model::customer::Customers;
 use roost_model::query::Program;
 use roost_model::telemetry::FleetQuery;
-use roost_model::{DeviceId, Identity, Timestamp};
+use roost_model::{DeviceId, Generation, Identity, Timestamp};
 
 use crate::change_feed::ChangeFeed;
 use crate::error::PartitionError;
@@ -23,6 +24,7 @@ const SCAN_ROWS: usize = 32_768;
 pub(super) struct Selection {
     pub(super) condition: String,
     program: Option<Program>,
+    customers: Option<Customers>,
     scanned_at: Timestamp,
     feed: ChangeFeed,
     pub(super) members: BTreeMap<DeviceId, Member>,
@@ -34,10 +36,23 @@ pub(super) struct Selection {
 pub(super) struct Member {
     pub(super) id: DeviceId,
     pub(super) created: Creation,
+    pub(super) visible_since: Timestamp,
     pub(super) last_message_at: Timestamp,
 }
 
+impl Member {
+    /// Returns `false` for a message of a deleted device with the same id, and for a former customer's.
+    pub(super) fn shows(&self, generation: Generation, arrived_at: Timestamp) -> bool {
+        self.created.precedes(generation, arrived_at) && arrived_at >= self.visible_since
+    }
+}
+
 impl Selection {
+    /// Returns whether a query's selection needs a scan, which the queries with its condition share.
+    pub(super) fn is_shared(query: &FleetQuery) -> bool {
+        query.devices.is_empty() && query.customers.is_empty()
+    }
+
     pub(super) fn new(
         reader: &Reader,
         query: &FleetQuery,
@@ -48,28 +63,28 @@ impl Selection {
             program: query
                 .compile()
                 .map_err(|error| PartitionError::row("query", error))?,
+            customers: query.customers.get().cloned(),
             scanned_at: now,
             feed: reader.follow_changes(false),
             members: BTreeMap::new(),
             complete_for: None,
         };
         let mut members = Vec::new();
-        let mut cursor = query.devices.is_empty().then(Vec::new);
+        let mut cursor = Self::is_shared(query).then(Vec::new);
         while let Some(after) = cursor {
             let found;
             (found, cursor) = reader.scan_twins(&after, SCAN_ROWS, |row| selection.member(row))?;
             members.extend(found);
         }
         selection.members = members.into_iter().map(|it| (it.id.clone(), it)).collect();
-        selection.read(
-            reader,
-            query
-                .devices
-                .iter()
-                .cloned()
-                .map(Identity::device)
+        let devices = match query.customers.get() {
+            Some(customers) => reader
+                .own_devices(customers, &query.devices)?
+                .into_keys()
                 .collect(),
-        )?;
+            None => query.devices.clone(),
+        };
+        selection.read(reader, devices.into_iter().map(Identity::device).collect())?;
         Ok(selection)
     }
 
@@ -105,7 +120,9 @@ impl Selection {
     fn member(&self, row: &TwinRow<'_>) -> Option<Member> {
         let is_selected =
             !row.identity().is_module() && self.program.as_ref().is_none_or(|it| row.matches(it));
+        let visible_since = row.visible_since(self.customers.as_ref())?;
         is_selected.then(|| Member {
+            visible_since,
             id: row.identity().device.clone(),
             created: row.creation(),
             last_message_at: row.last_message_at(),

@@ -7,9 +7,10 @@ use roost_model::alarm::{
     AlarmCause, AlarmId, AlarmMutes, AlarmProgress, AlarmRecord, AlarmSources, ClearReason,
     Severity,
 };
+use roost_model::customer::handed_over_at;
 use roost_model::document::RuleGroup;
 use roost_model::kv::Keyspace;
-use roost_model::{DeviceId, Timestamp};
+use roost_model::{DeviceId, Identity, Timestamp, TwinSection};
 
 use crate::change_feed::Change;
 use crate::context::{Context, Stop};
@@ -279,6 +280,8 @@ fn raise(record: &AlarmRecord, hub: &str, context: &mut Context<'_>) -> Result<(
             ClearReason::RuleDeleted
         } else if open.revision() != record.revision() {
             ClearReason::RuleChanged
+        } else if context.rules.records_handovers && precedes_handover(&open, context)? {
+            ClearReason::HandedOver
         } else {
             return Ok(());
         };
@@ -286,4 +289,9 @@ fn raise(record: &AlarmRecord, hub: &str, context: &mut Context<'_>) -> Result<(
     }
     context.record_alarm_change(&record.device, Change::AlarmEvaluated);
     context.open_alarm(hub, record)
+}
+
+fn precedes_handover(alarm: &AlarmRecord, context: &Context<'_>) -> Result<bool, PartitionError> {
+    let twin = context.twin(&Identity::device(alarm.device.clone()))?;
+    Ok(alarm.began_at() < handed_over_at(twin.view().section(TwinSection::Tags), context.at))
 }

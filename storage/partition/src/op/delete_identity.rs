@@ -72,6 +72,7 @@ pub(super) fn remove(
     let identity = &record.identity;
     let twin = context.twin(identity)?;
     context.announce_lifecycle(record, false, twin.view())?;
+    context.record_deleted_twin(identity, &twin.view());
     context.tx.delete(IDENTITY, &identity_key(identity));
     context.delete_twin(identity)?;
     context.put_configurations(identity, &[])?;

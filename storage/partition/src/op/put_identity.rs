@@ -1,5 +1,6 @@
 //! Creates or updates an identity: one line of a bulk call or import.
 
+use roost_model::twin::{TwinLimits, TwinUpdate};
 use roost_model::{Generation, IdentityRecord, Precondition, Twin, TwinRef};
 
 use super::create_identity::{CreateIdentity, NewIdentity, RegistryLimits};
@@ -7,6 +8,7 @@ use super::imported_twin::{ImportedTwin, Prepared, check_etag};
 use super::omitted_fields::OmittedFields;
 use super::update_identity::{UpdateIdentity, Updated};
 use crate::context::{Context, Stop};
+use crate::table::entry::deleted_customer_key;
 
 /// Writes an identity and its twin atomically. Has the outcomes and rejections of [`CreateIdentity`] or
 /// [`UpdateIdentity`], plus [`crate::Rejection::TwinChanged`] and [`crate::Rejection::TwinTooLarge`].
@@ -57,20 +59,43 @@ impl PutIdentity {
         omitted: OmittedFields,
         context: &mut Context<'_>,
     ) -> Result<IdentityPut, Stop> {
-        let twin = self.twin.take();
+        let mut twin = self.twin.take();
         let creates = match self.mode {
             PutMode::Create => true,
             PutMode::Update => false,
             PutMode::CreateOrUpdate => !context.has_identity(&self.draft.identity)?,
         };
         if creates {
+            // A device that returns with its generation has its old history, whose last owner the restored tags need not name.
+            if generation.is_some()
+                && !self.draft.identity.is_module()
+                && context.entry::<()>(&deleted_customer_key())?.is_some()
+            {
+                let twin = twin.get_or_insert_with(|| ImportedTwin {
+                    precondition: Precondition::None,
+                    update: TwinUpdate::default(),
+                    limits: TwinLimits::default(),
+                });
+                twin.update = twin.update.with_handover_at(context.handover_time());
+                // A twin whose tags are at their limit must still be restored.
+                twin.limits.tags = twin.limits.tags.saturating_add(64);
+            }
             return self.create(twin.as_ref(), generation, context);
         }
         let before = match &twin {
             Some(_) => context.twin(&self.draft.identity)?,
             None => Twin::default(),
         };
-        let prepared = match &twin {
+        let handover = twin.as_ref().and_then(|twin| {
+            let change = (&twin.update, &before.view());
+            let update = context.with_handover(&self.draft.identity, change, false)?;
+            Some(ImportedTwin {
+                precondition: twin.precondition,
+                update,
+                limits: twin.limits,
+            })
+        });
+        let prepared = match handover.as_ref().or(twin.as_ref()) {
             Some(twin) => Some(twin.prepare(Some(before.view()), context)?),
             None => None,
         };

@@ -62,6 +62,9 @@ impl UpdateTwin {
             });
         }
         context.check_not_moving(&record)?;
+        let update = context
+            .with_handover(&self.identity, (&update, &old), true)
+            .unwrap_or(update);
         let updated = update
             .apply(&old, context.at, self.limits)
             .map_err(map_update_error)?;

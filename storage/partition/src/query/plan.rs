@@ -4,7 +4,8 @@ use std::fmt;
 
 use bincode::{Decode, Encode};
 use roost_model::DeviceId;
-use roost_model::query::{Equality, Program, Source};
+use roost_model::customer::CUSTOMER_TAG;
+use roost_model::query::{Equality, Lookup, Program, Source};
 
 use super::RowSource;
 use crate::error::PartitionError;
@@ -150,10 +151,13 @@ impl Plan {
         if self.name == QueryPlan::Ids {
             return Vec::new();
         }
-        let paths = program
-            .equalities
-            .iter()
-            .filter_map(|equality| IndexPath::of(program.lookup(equality.slot)));
+        let mut lookups =
+            Vec::from_iter(program.equalities.iter().map(|it| program.lookup(it.slot)));
+        // The first condition of a customer's query is this one. Its others must not take up the hub's indexes.
+        if matches!(lookups.first(), Some(Lookup::Tags(names)) if names == &[CUSTOMER_TAG]) {
+            lookups.truncate(1);
+        }
+        let paths = lookups.into_iter().filter_map(IndexPath::of);
         paths
             .filter(|path| catalog.usable(path).is_none())
             .collect()

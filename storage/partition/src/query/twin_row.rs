@@ -3,9 +3,10 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::ops::ControlFlow;
 
+use roost_model::customer::{Customers, Ownership, handed_over_at, history_start};
 use roost_model::document::AppliedConfiguration;
 use roost_model::query::{Lookup, Program, Source, Value};
-use roost_model::{Generation, Identity, Status, Timestamp, TwinRef, identity_key};
+use roost_model::{Generation, Identity, Status, Timestamp, TwinRef, TwinSection, identity_key};
 
 use super::candidates::{self, Candidate};
 use super::plan::Plan;
@@ -57,6 +58,27 @@ impl TwinRow<'_> {
             generation: self.generation(),
             at: self.created_at(),
         }
+    }
+
+    /// Returns who owns the device, if it is one of these customers.
+    pub(crate) fn ownership(&self, customers: &Customers) -> Option<Ownership> {
+        let tags = self.twin().section(TwinSection::Tags);
+        Some(Ownership {
+            customer: customers.owner(tags)?.to_owned(),
+            generation: self.generation(),
+            created_at: self.created_at(),
+            since: history_start(tags),
+        })
+    }
+
+    /// Returns the time from which a caller sees the device's history, or `None` if it is limited to other customers.
+    pub(crate) fn visible_since(&self, customers: Option<&Customers>) -> Option<Timestamp> {
+        customers.map_or(Some(Timestamp::NEVER), |it| Some(self.ownership(it)?.since))
+    }
+
+    /// Returns the time before which alarm rules ignore the device's messages.
+    pub(crate) fn handed_over_at(&self, now: Timestamp) -> Timestamp {
+        handed_over_at(self.twin().section(TwinSection::Tags), now)
     }
 
     /// Returns the time from the identity's creation until it was disabled.
@@ -226,7 +248,7 @@ impl Reader {
     }
 }
 
-fn to_partition_error(failure: QueryFailure) -> PartitionError {
+pub(super) fn to_partition_error(failure: QueryFailure) -> PartitionError {
     match failure {
         QueryFailure::Partition(error) => error,
         other => PartitionError::row("twin", other),

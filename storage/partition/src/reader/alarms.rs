@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::BytesMut;
 use roost_model::alarm::{AlarmFilter, AlarmId, AlarmRecord, HistoryPosition, PastAlarm};
+use roost_model::customer::Customers;
 use roost_model::document::RuleGroup;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::page::{PageRange, SortedPage};
@@ -49,6 +50,7 @@ impl Reader {
         &self,
         rule: Option<&str>,
         (device, device_prefix): (Option<&DeviceId>, &str),
+        customers: Option<&Customers>,
         before: Option<HistoryPosition>,
         limit: usize,
     ) -> Result<Vec<(HistoryPosition, PastAlarm)>, PartitionError> {
@@ -57,6 +59,18 @@ impl Reader {
         };
         let from = entry::suffix(&alarm::past_key(&head.first, &[]));
         let to = entry::end_of_prefix(&Key::new(Keyspace::PastAlarm, ""));
+        let own = customers
+            .map(|it| self.own_devices(it, device.cloned().as_slice()))
+            .transpose()?;
+        let is_visible = |index: &[u8], value: &[u8]| -> Result<bool, PartitionError> {
+            let Some(own) = &own else { return Ok(true) };
+            let id = identity::parse_key(identity::device_part(index))?.device;
+            own.get(&id).map_or(Ok(false), |it| {
+                Ok(entry::decode_internal::<PastAlarm>(value)?
+                    .alarm
+                    .is_visible_to(it))
+            })
+        };
         let is_selected = |index: &[u8]| {
             let mut parts = index.split(|byte| *byte == 0);
             let (its_device, its_rule) = (parts.next(), parts.next());
@@ -73,7 +87,7 @@ impl Reader {
                 if before.is_some_and(|before| position >= before) {
                     break;
                 }
-                if is_selected(index) {
+                if is_selected(index) && is_visible(index, &value)? {
                     newest.push_front((position, value));
                     newest.truncate(limit);
                 }
@@ -116,20 +130,49 @@ impl Reader {
         device_prefix: &str,
         range: &PageRange,
     ) -> Result<SortedPage<AlarmRecord>, PartitionError> {
-        let prefix = match &filter.device {
-            Some(device) => Key::of_device(Keyspace::Alarm, device, &[]),
-            None => Key::new(Keyspace::Alarm, ""),
-        };
         let mut page = SortedPage::new(range);
-        self.for_each_alarm(&prefix, &mut |alarm| {
-            if filter.matches(&alarm) && alarm.device.as_str().starts_with(device_prefix) {
-                page.push(alarm.urgency(), alarm);
-            }
-        })?;
+        self.for_each_open_alarm(
+            filter.customers.get(),
+            filter.device.as_slice(),
+            &mut |alarm| {
+                if filter.matches(&alarm) && alarm.device.as_str().starts_with(device_prefix) {
+                    page.push(alarm.urgency(), alarm);
+                }
+            },
+        )?;
         Ok(page)
     }
 
-    pub(crate) fn for_each_alarm(
+    /// Visits the open alarms of `devices`, or of all if that is empty. With `customers`, only those that they may see.
+    pub(crate) fn for_each_open_alarm(
+        &self,
+        customers: Option<&Customers>,
+        devices: &[DeviceId],
+        visit: &mut dyn FnMut(AlarmRecord),
+    ) -> Result<(), PartitionError> {
+        let prefix = |device: &DeviceId| Key::of_device(Keyspace::Alarm, device, &[]);
+        match customers {
+            Some(customers) => {
+                self.own_devices(customers, devices)?
+                    .iter()
+                    .try_for_each(|(id, own)| {
+                        self.for_each_alarm(&prefix(id), &mut |alarm| {
+                            if alarm.is_visible_to(own) {
+                                visit(alarm);
+                            }
+                        })
+                    })
+            }
+            None if devices.is_empty() => {
+                self.for_each_alarm(&Key::new(Keyspace::Alarm, ""), visit)
+            }
+            None => devices
+                .iter()
+                .try_for_each(|id| self.for_each_alarm(&prefix(id), visit)),
+        }
+    }
+
+    fn for_each_alarm(
         &self,
         prefix: &Key,
         visit: &mut dyn FnMut(AlarmRecord),

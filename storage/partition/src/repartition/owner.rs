@@ -97,6 +97,7 @@ fn of_entry(suffix: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionE
         }
         Keyspace::Partition if key == entry::child_index_key() => Owner::Rebuilt,
         Keyspace::Partition if key == entry::retained_limits_key() => Owner::All,
+        Keyspace::Partition if key == entry::deleted_customer_key() => Owner::All,
         Keyspace::Partition if key == ForkPoint::key() || key == Gaps::key() => Owner::Source,
         // Like events, past alarms stay where they were written.
         Keyspace::Partition

@@ -94,6 +94,11 @@ pub(crate) fn retained_limits_key() -> Key {
     Key::new(Keyspace::Partition, RETAINED_LIMITS)
 }
 
+/// The entry exists once a device of a customer has been deleted.
+pub(crate) fn deleted_customer_key() -> Key {
+    Key::new(Keyspace::Partition, "deleted customer")
+}
+
 pub(crate) fn child_index_key() -> Key {
     Key::new(Keyspace::Partition, CHILD_INDEX)
 }
@@ -192,6 +197,7 @@ pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
         Keyspace::Partition if key.bytes == alarm::HISTORY_HEAD => {
             decode_internal::<HistoryHead>(row).map(drop)
         }
+        Keyspace::Partition if key == deleted_customer_key() => decode_internal(row),
         Keyspace::Partition if key == Gaps::key() => decode_internal::<Gaps>(row).map(drop),
         Keyspace::Partition if key == ClockSteps::key() => {
             decode_internal::<ClockSteps>(row).map(drop)

@@ -339,6 +339,7 @@ impl Evaluator {
         let device = self.senders.device(device_key(&record.device))?;
         let is_current = revision <= newest
             && device.created.generation == record.generation
+            && device.handed_over_at <= record.began_at()
             && device.is_target_of(index);
         Ok(is_current.then_some(index))
     }

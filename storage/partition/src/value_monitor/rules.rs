@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use roost_model::alarm::{MessageReader, Severity, ValueConditions};
@@ -12,6 +13,7 @@ use roost_model::{ETag, Level, Timestamp};
 
 use super::rule_set::{RuleIndex, RuleSet};
 use crate::error::PartitionError;
+use crate::query::TwinRow;
 
 /// One version of a group of a hub's rules on values.
 #[derive(Debug)]
@@ -24,6 +26,8 @@ pub(super) struct Rules {
     pub(super) last_revision: Timestamp,
     /// Whether a reading is skipped if an earlier message had its sensor and time. Windows do that themselves.
     pub(super) skips_repeats: bool,
+    /// The time of the monitor's last step, in milliseconds. `None` at a level without handovers.
+    now: Option<AtomicU64>,
     pub(super) decoders: Decoders,
     pub(super) decoders_etag: ETag,
 }
@@ -91,9 +95,25 @@ impl Rules {
             windowed,
             last_revision: rules.last_created_at,
             skips_repeats: level >= Level::V0_8 && group == RuleGroup::Plain,
+            now: (level >= Level::V0_8).then(|| now.0.into()),
             decoders: rules.compile_decoders().map_err(invalid)?,
             decoders_etag,
         }))
+    }
+
+    pub(super) fn set_time(&self, time: Timestamp) {
+        if let Some(now) = &self.now {
+            now.store(time.0, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the time before which the rules ignore a device's messages.
+    pub(super) fn handed_over_at(&self, row: &TwinRow<'_>) -> Timestamp {
+        let now = self
+            .now
+            .as_ref()
+            .map(|it| Timestamp(it.load(Ordering::Relaxed)));
+        now.map_or(Timestamp::NEVER, |now| row.handed_over_at(now))
     }
 
     pub(super) fn has_windows(&self) -> bool {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use roost_model::alarm::{Reading, ValueConditions};
 use roost_model::routing::twin_for_conditions;
-use roost_model::{Identity, Record, Timestamp, identity_key};
+use roost_model::{Generation, Identity, Record, Timestamp, identity_key};
 use serde_json::Value as Json;
 
 use super::rule_set::{RuleIndex, RuleSet};
-use super::rules::{Rule, Rules};
+use super::rules::Rules;
 use crate::error::PartitionError;
 use crate::query::TwinRow;
 use crate::reader::Reader;
@@ -39,27 +39,37 @@ pub(super) struct Senders {
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Device {
     pub(super) created: Creation,
+    pub(super) handed_over_at: Timestamp,
     /// The rules whose target condition it meets.
     pub(super) rules: RuleSet,
 }
 
 impl Device {
-    fn of(row: &TwinRow<'_>, rules: &[Rule]) -> Self {
-        let matched = RuleIndex::enumerate(rules)
+    fn of(row: &TwinRow<'_>, rules: &Rules) -> Self {
+        let matched = RuleIndex::enumerate(&rules.all)
             .filter(|(_, rule)| rule.target.as_ref().is_none_or(|it| row.matches(it)));
         Self {
             created: row.creation(),
+            handed_over_at: rules.handed_over_at(row),
             rules: matched.map(|(index, _)| index).collect(),
         }
+    }
+
+    /// Returns a value that changes when the device is created again or handed over.
+    pub(super) fn origin(self) -> (Generation, Timestamp) {
+        (self.created.generation, self.handed_over_at)
     }
 
     pub(super) fn is_target_of(self, rule: RuleIndex) -> bool {
         self.rules.contains(rule)
     }
 
-    /// Returns whether a message is from this device or one of its modules, not from a deleted one with the same id.
+    /// Returns whether a message is from this device or one of its modules, not from a deleted one with the same id
+    /// or from before a handover.
     pub(super) fn has_sent(self, record: &Record, enqueued_at: Timestamp) -> bool {
-        if identity::is_device(record.identity_key()) {
+        if enqueued_at < self.handed_over_at {
+            false
+        } else if identity::is_device(record.identity_key()) {
             record.generation() == self.created.generation
         } else {
             self.created.precedes(record.generation(), enqueued_at)
@@ -86,7 +96,7 @@ impl Senders {
         let identities = [identity::parse_key(key)?];
         let mut found = self.reader.map_twins(&identities, |_, row| {
             let enabled = row.filter(|row| row.is_enabled());
-            enabled.map(|row| Device::of(row, &self.rules.all))
+            enabled.map(|row| Device::of(row, &self.rules))
         })?;
         let Some(device) = found.pop().flatten() else {
             return Ok(Device::default());

@@ -44,7 +44,7 @@ pub(super) struct Window {
 
 #[derive(Debug, Default)]
 struct DeviceWindow {
-    generation: Generation,
+    origin: (Generation, Timestamp),
     /// Replaces that of the window, once earlier messages were searched.
     searched_since: Option<Timestamp>,
     /// That of the window when the device was added.
@@ -102,13 +102,18 @@ impl Window {
     }
 
     /// Returns whether a device's window that ends at a time may lack readings.
-    pub(super) fn is_partial(&self, key: &[u8], end: Timestamp) -> bool {
-        end.saturating_sub(self.reach()) < self.complete_since(key)
+    pub(super) fn is_partial(&self, message: &StoredMessage<'_>, end: Timestamp) -> bool {
+        end.saturating_sub(self.reach()) < self.complete_since(message)
     }
 
-    /// Returns the time from which all of a device's messages were added.
-    fn complete_since(&self, key: &[u8]) -> Timestamp {
-        let device = self.devices.get(key);
+    /// Returns the time from which all messages of this one's device were added.
+    fn complete_since(&self, message: &StoredMessage<'_>) -> Timestamp {
+        let device = self
+            .devices
+            .get(identity::device_part(message.record.identity_key()));
+        if device.is_some_and(|it| it.origin != message.device.origin()) {
+            return Timestamp::MAX;
+        }
         let skipped_until = device.map_or(self.skipped_until, |it| it.skipped_until);
         let searched_since = device.and_then(|it| it.searched_since);
         searched_since.unwrap_or(self.filled_since.max(skipped_until))
@@ -122,7 +127,7 @@ impl Window {
     pub(super) fn sensor(&self, key: &[u8], device: Device, name: &str) -> Option<&SensorWindow> {
         let found = self.devices.get(key)?;
         let index = found.search(name).ok()?;
-        (found.generation == device.created.generation).then(|| &found.sensors[index].window)
+        (found.origin == device.origin()).then(|| &found.sensors[index].window)
     }
 
     /// Returns the window of a message's sensor. A new one uses up some of `room`.
@@ -165,7 +170,7 @@ impl Window {
         room: &mut usize,
     ) -> Result<(), PartitionError> {
         let start = end.saturating_sub(self.reach());
-        let since = self.complete_since(identity::device_part(message.record.identity_key()));
+        let since = self.complete_since(message);
         self.device_mut(message).searched_since = Some(start);
         let earlier = earlier_readings(message, measurement, start..since)?;
         if earlier.last().is_none_or(|(at, _)| *at >= since) {
@@ -195,7 +200,7 @@ impl Window {
         measurement: &NamedMeasurement,
         end: Timestamp,
     ) -> Result<Self, PartitionError> {
-        let since = self.complete_since(identity::device_part(message.record.identity_key()));
+        let since = self.complete_since(message);
         let mut rebuilt = Self {
             filled_since: Timestamp::MAX,
             ..Self::new(&self.span, self.source)
@@ -224,15 +229,19 @@ impl Window {
 
     fn device_mut(&mut self, message: &StoredMessage<'_>) -> &mut DeviceWindow {
         let key = identity::device_part(message.record.identity_key());
-        let generation = message.device.created.generation;
+        let origin = message.device.origin();
         let empty = || DeviceWindow {
-            generation,
+            origin,
             skipped_until: self.skipped_until,
             ..DeviceWindow::default()
         };
         let device = self.devices.entry(key.into()).or_insert_with(empty);
-        if device.generation != generation {
-            *device = empty();
+        if device.origin != origin {
+            // A handover can be backdated, so the device may have earlier messages that count.
+            *device = DeviceWindow {
+                searched_since: Some(Timestamp::MAX),
+                ..empty()
+            };
         }
         device
     }

@@ -138,7 +138,7 @@ impl Windows {
             };
             let mut early = readings
                 .iter()
-                .take_while(|it| window.is_partial(key, it.reading.time));
+                .take_while(|it| window.is_partial(message, it.reading.time));
             if let Some(oldest) = early.find(is_judged) {
                 let measurement = &sources[window.source];
                 window.complete(message, measurement, oldest.reading.time, &mut self.room)?;
@@ -196,13 +196,12 @@ impl Windows {
         reading: &Reading<'_>,
         rebuilt: &mut BTreeMap<usize, Window>,
     ) -> Result<Vec<WindowState>, PartitionError> {
-        let key = identity::device_part(message.record.identity_key());
         let mut states = Vec::new();
         for valid in valid_readings(&self.sources, reading) {
             let read = self.all.iter().enumerate();
             for (index, mut window) in read.filter(|(_, it)| it.read_at.contains(&valid.source)) {
                 let time = valid.reading.time;
-                if window.is_partial(key, time) && valid.sensor_in(window, message).is_some() {
+                if window.is_partial(message, time) && valid.sensor_in(window, message).is_some() {
                     let measurement = &self.sources[window.source];
                     window = match rebuilt.entry(index) {
                         Entry::Occupied(entry) => entry.into_mut(),
@@ -233,9 +232,8 @@ impl Windows {
         message: &StoredMessage<'_>,
         valid: &Valid<'_>,
     ) -> Result<WindowSummary, Unjudged> {
-        let key = identity::device_part(message.record.identity_key());
         match valid.sensor_in(window, message) {
-            _ if window.is_partial(key, valid.reading.time) => Err(Unjudged::Repeated),
+            _ if window.is_partial(message, valid.reading.time) => Err(Unjudged::Repeated),
             Some(found) => Ok(found.summary(window.span.length, valid.reading.time)),
             None if window.source == valid.source => Err(Unjudged::Repeated),
             None if self.room == 0 => Err(Unjudged::NoRoom),

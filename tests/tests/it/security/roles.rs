@@ -108,6 +108,10 @@ impl Hub {
         for role in Role::ALL {
             hub.put_policy(role.name(), &[role.name()]).await;
         }
+        let limited = json!({ "roles": ["contributor"], "customers": ["a"], "primaryKey": key().to_base64() });
+        hub.cluster
+            .call(Method::PUT, "/admin/policies/limited", Some(&limited))
+            .await;
         let other = SymmetricKey::from_bytes(vec![0x52; 32]).unwrap();
         let keys = json!({ "primaryKey": key().to_base64(), "secondaryKey": other.to_base64() });
         let identity = json!({ "authentication": { "type": "sas", "symmetricKey": keys } });
@@ -293,8 +297,9 @@ fn check_links(hub: &Hub) {
         (exclusive, "cCo"),
         (receiver("/devices/lamp/messages/devicebound"), ""),
     ] {
-        for (role, letter) in Role::ALL.iter().zip(LETTERS.chars()) {
-            let attached = hub.connect(role.name()).attach(&attach).unwrap();
+        let policies = Role::ALL.iter().map(|role| role.name());
+        for (role, letter) in policies.zip(LETTERS.chars()).chain([("limited", '-')]) {
+            let attached = hub.connect(role).attach(&attach).unwrap();
             let is_refused = attached.is_err_and(|detach| detach.condition == UNAUTHORIZED);
             assert_ne!(is_refused, allowed.contains(letter), "{role}: {attach:?}");
         }

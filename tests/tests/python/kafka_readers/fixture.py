@@ -46,9 +46,9 @@ class KafkaHub(Hub):
         hub = ["--connection-string", self.owner, "--ca", self.ca, "--via", self.nodes[0]]
         return self.run(*arguments, *hub, **options)
 
-    def policy(self, name, role):
+    def policy(self, name, role, **members):
         """Creates a policy, and returns its connection string."""
-        key = self.rest("PUT", f"/admin/policies/{name}", {"roles": [role]}, status=201)["primaryKey"]
+        key = self.rest("PUT", f"/admin/policies/{name}", {"roles": [role], **members}, status=201)["primaryKey"]
         return f"{self.owner.split(';')[0]};SharedAccessKeyName={name};SharedAccessKey={key}"
 
     def send(self, body, device=DEVICES[0], node=0, headers=None):

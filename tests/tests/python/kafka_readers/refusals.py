@@ -86,6 +86,7 @@ def bad_credentials_are_refused_with_a_text(hub):
         (hub.owner.replace(hub.nodes[0], "unknown.local"),),
         (hub.owner.replace("iothubowner", "unknown"),),
         (hub.policy("tunnels", "tunnel-user"),),
+        (hub.policy("portal", "contributor", customers=["acme"]),),
         (with_wrong_key(hub),),
     ]:
         client, began = Connection(hub), time.monotonic()

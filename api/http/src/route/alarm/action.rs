@@ -67,7 +67,10 @@ async fn apply(mut call: Call, action: AlarmAction) -> HandlerResult {
         Record::set_details(&call.request, &details[0]);
     }
     audit_alarms(&call, &changed);
-    let refusals = call.hub().handle_alarms(alarms, action, &by, &note).await?;
+    let refusals = call
+        .hub()
+        .handle_alarms(alarms, action, (&by, call.customers()), &note)
+        .await?;
     if !refusals.is_empty() {
         let first = refusals.iter().take(MAX_AUDITED_REFUSALS);
         details

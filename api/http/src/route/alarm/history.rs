@@ -45,6 +45,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     let read = call.hub().alarm_history(
         filter.rule,
         (device, filter.device_prefix),
+        call.customers(),
         before,
         filter.limit,
     );

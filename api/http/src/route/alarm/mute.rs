@@ -8,6 +8,7 @@ use roost_admin::alarm::{AlarmMute, AlarmMuteRequest, MuteWindow};
 use roost_admin::non_empty;
 use roost_model::alarm::{Acknowledgement, AlarmMute as StoredMute};
 use roost_model::codec::Extension;
+use roost_model::customer::Customers;
 use roost_model::job::Window;
 use roost_model::nearest::{Reach, nearest};
 use roost_model::telemetry::FleetQuery;
@@ -30,8 +31,8 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
     operation_id = "listAlarmMutes",
     responses((status = 200, body = Vec<AlarmMute>))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
-    let mutes = Box::pin(call.hub().effective_mutes())
-        .await
+    let mutes = Box::pin(call.hub().effective_mutes(call.customers()))
+        .await?
         .by_id
         .into_iter();
     respond::document(&Vec::from_iter(
@@ -47,14 +48,25 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
 pub(crate) async fn create(mut call: Call) -> HandlerResult {
     let request: AlarmMuteRequest = call.json().await?;
     let author = Acknowledgement::new(&caller_name(&call)?, call.edge().now());
-    let mute = parse(request, author)?;
+    let mut mute = parse(request, author)?;
     audit(&call, &mute);
     authorize(&call, &mute)?;
+    if let Some(customers) = call.customers() {
+        let own = call
+            .hub()
+            .require_own_devices(customers, mute.devices.iter().cloned().collect())
+            .await?;
+        let owners =
+            Customers::new(own.into_values().map(|it| it.customer)).map_err(ApiError::invalid)?;
+        mute.author = Acknowledgement::new(&owners.attribute(&mute.author.by), mute.author.at);
+        mute.customers = Some(owners).into();
+    }
     let id = Box::pin(call.hub().mute_alarms(&mute)).await?;
     Record::set_subject(&call.request, &id.to_string());
     let mut warnings = Vec::new();
     // The mute is stored, so a failed check must not fail the request.
     if call.allows(Action::ReadTwins)
+        && call.customers().is_none()
         && let Ok(Ok(warning)) =
             timeout(CHECK_TIMEOUT, Box::pin(check_sensor(call.hub(), &mute))).await
     {
@@ -76,7 +88,11 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
         .get("id")
         .parse::<u64>()
         .map_err(|_| ApiError::invalid("the id of a mute must be a whole number"))?;
-    let mute = call.hub().alarm_mutes().by_id.remove(&id);
+    let mut mutes = match call.customers() {
+        Some(customers) => Box::pin(call.hub().effective_mutes(Some(customers))).await?,
+        None => call.hub().alarm_mutes(),
+    };
+    let mute = mutes.by_id.remove(&id);
     let mute =
         mute.ok_or_else(|| ApiError::new(Code::NOT_FOUND, format!("there is no mute {id}")))?;
     audit(&call, &mute);
@@ -88,6 +104,7 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
 /// A mute of all devices or without an end turns a rule off, so it needs the right to change rules.
 fn authorize(call: &Call, mute: &StoredMute) -> Result<(), ApiError> {
     if mute.devices.is_empty() || mute.window().is_some() {
+        call.require_whole_hub("your mutes must name devices, and end")?;
         call.require(Action::WriteConfigurations)?;
     }
     Ok(())
@@ -171,6 +188,7 @@ fn parse(request: AlarmMuteRequest, author: Acknowledgement) -> Result<StoredMut
         devices: ids
             .map(|id| parse_device("deviceIds", id))
             .collect::<Result<_, _>>()?,
+        customers: Extension::default(),
         rule: request.rule,
         sensor: request.sensor,
         until,

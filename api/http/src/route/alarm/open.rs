@@ -15,7 +15,8 @@ use crate::route::sorted_page;
 
 /// Lists the open alarms. Roost extension.
 ///
-/// `devicePrefix`, `acknowledged`, `severity` and `latest` imply `order=urgency`.
+/// `devicePrefix`, `acknowledged`, `severity` and `latest` imply `order=urgency`, and so does a role that is
+/// limited to customers.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms", operation_id = "listAlarms",
     params(
         ("rule" = Option<String>, Query, description = "Only the alarms of this rule"),
@@ -45,8 +46,9 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
         .then_some(query.flag("acknowledged")?);
     let prefix = filter.device_prefix;
     let is_filtered = severity.is_some() || is_acknowledged.is_some() || !prefix.is_empty();
-    if query.flag("latest")? || order.is_some() || is_filtered {
+    if query.flag("latest")? || order.is_some() || is_filtered || call.customers().is_some() {
         let filter = AlarmFilter {
+            customers: call.customers().cloned().into(),
             rule: filter.rule.map(str::to_owned),
             device: filter.device,
             severity,
@@ -138,7 +140,7 @@ pub(crate) async fn acknowledge(call: Call) -> HandlerResult {
     let by = caller_name(&call)?;
     let stored = call
         .hub()
-        .acknowledge_alarm(&device, rule, &by, since)
+        .acknowledge_alarm(&device, rule, (&by, call.own.get(&device)), since)
         .await?;
     let alarm = open_alarm(stored, &call.hub().alarm_mutes(), call.edge().now());
     Record::set_details(&call.request, &format!("since={}", alarm.since));

@@ -6,8 +6,8 @@ mod series_page;
 use actix_web::HttpResponse;
 use actix_web::http::header;
 use roost_admin::telemetry::{LatestTelemetry, TelemetryPage, TelemetrySeries};
-use roost_model::Identity;
 use roost_model::body::decoded_size;
+use roost_model::{Identity, Timestamp};
 use roost_service::prelude::*;
 
 use self::parameters::{PageParameters, SeriesParameters};
@@ -131,7 +131,8 @@ async fn page(call: &Call, identity: &Identity) -> HandlerResult {
     let parameters = PageParameters::parse(&call.query)?;
     let limit = parameters.limit;
     let with_fields = call.query.flag("fields")?;
-    let queries = parameters.apply(call.hub().history_queries(identity).await?)?;
+    let times = call.visible_times(parameters.times.clone());
+    let queries = parameters.apply(call.hub().history_queries(identity, times).await?)?;
     let mut events = Vec::new();
     let mut cursor = None;
     let mut retained_from = None;
@@ -175,7 +176,8 @@ async fn page(call: &Call, identity: &Identity) -> HandlerResult {
 }
 
 async fn latest(call: &Call, identity: &Identity) -> HandlerResult {
-    let values = call.hub().history_latest(identity).await?;
+    let times = call.visible_times(Timestamp::NEVER..Timestamp::MAX);
+    let values = call.hub().history_latest(identity, times).await?;
     respond::document(&LatestTelemetry::from(&values))
 }
 
@@ -186,6 +188,7 @@ async fn series(call: &Call, identity: &Identity) -> HandlerResult {
         aggregates,
         page_events,
     } = SeriesParameters::parse(&call.query, call.edge().now())?;
+    let times = call.visible_times(times);
     let (series, scan, cursor) = if let Some(max_events) = page_events {
         Box::pin(series_page::read(call, identity, times, empty, max_events)).await?
     } else {

@@ -15,7 +15,6 @@ use tokio::time::{sleep, timeout};
 use super::device_telemetry::CURSOR_HEADER;
 use crate::call::Call;
 use crate::error::ApiError;
-use crate::query::Query;
 use crate::respond::{self, HandlerResult};
 use crate::route::sorted_page;
 use crate::{headers, offload};
@@ -46,7 +45,7 @@ const CELL_BYTES: usize = 128;
         (status = 409), (status = 429), (status = 503))))]
 pub(crate) async fn values(call: Call) -> HandlerResult {
     call.require_all_events("the table of the fleet")?;
-    let (query, order_name) = parse_query(&call.query)?;
+    let (query, order_name) = parse_query(&call)?;
     let measurements = Vec::from_iter(call.query.all("measurement").map(str::to_owned));
     let wants_csv = headers::accepts(call.headers(), "text/csv");
     let found = if wants_csv {
@@ -109,7 +108,7 @@ pub(crate) async fn values(call: Call) -> HandlerResult {
     responses((status = 200, body = Vec<FleetField>), (status = 409), (status = 429), (status = 503))))]
 pub(crate) async fn fields(call: Call) -> HandlerResult {
     call.require_all_events("the list of fields")?;
-    let (mut query, _) = parse_query(&call.query)?;
+    let (mut query, _) = parse_query(&call)?;
     query.lists_fields = true;
     let found = call
         .hub()
@@ -129,7 +128,8 @@ pub(crate) async fn fields(call: Call) -> HandlerResult {
 }
 
 /// Returns the query, and the name of its order for cursors.
-fn parse_query(query: &Query) -> Result<(FleetQuery, String), ApiError> {
+fn parse_query(call: &Call) -> Result<(FleetQuery, String), ApiError> {
+    let query = &call.query;
     let names = Vec::from_iter(query.all("field").map(str::to_owned));
     let sort = query.get("sort")?.unwrap_or("deviceId");
     let fields = query.all("field").map(|name| ("values.", name));
@@ -156,6 +156,7 @@ fn parse_query(query: &Query) -> Result<(FleetQuery, String), ApiError> {
     let devices: Result<Vec<_>, _> = query.all("device").map(DeviceId::parse).collect();
     let parsed = FleetQuery {
         fields: names,
+        customers: call.customers().cloned().into(),
         condition: query.get("where")?.unwrap_or_default().to_owned(),
         devices: devices.map_err(|error| ApiError::invalid(format!("device: {error}")))?,
         only_with_alarms: query.flag("alarms")?,

@@ -31,7 +31,7 @@ enum MeasurementOrPreview {
 pub(crate) async fn list(call: Call) -> HandlerResult {
     let all = call.hub().measurements()?.into_iter();
     respond::document(&Vec::from_iter(
-        all.map(|(name, stored)| Measurement::new(&name, stored)),
+        all.map(|(name, stored)| Measurement::new(&name, visible(&call, stored))),
     ))
 }
 
@@ -42,7 +42,15 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let (all, name) = (call.hub().measurements()?, call.params.get("name"));
     let found = find_measurement(&all, name)
         .map_err(|error| ApiError::new(ErrorCode::GenericNotFound, error.to_string()))?;
-    tagged(name, found.clone())
+    tagged(name, visible(&call, found.clone()))
+}
+
+/// Sources can name the topics and sensors of any customer.
+fn visible(call: &Call, mut measurement: telemetry::Measurement) -> telemetry::Measurement {
+    if call.customers().is_some() {
+        measurement.sources.clear();
+    }
+    measurement
 }
 
 /// Creates or replaces a measurement. Roost extension.

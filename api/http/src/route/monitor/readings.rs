@@ -129,17 +129,21 @@ async fn read_steps(
 }
 
 /// Returns the readings in the next messages. Until the upgrade to 0.8 is finished, it also serves steps.
-async fn read_page(call: &Call, selection: ReadingQuery) -> Result<ReadingPage, ApiError> {
+async fn read_page(call: &Call, mut selection: ReadingQuery) -> Result<ReadingPage, ApiError> {
     let step = selection
         .steps
         .length
         .map(|_| parameters::step(&call.query))
         .transpose()?;
-    let mut queries = call.hub().history_queries(&call.device()?).await?;
+    selection.times = call.visible_times(selection.times);
+    let arrivals = call.visible_times(selection.arrivals());
+    let mut queries = call
+        .hub()
+        .history_queries(&call.device()?, arrivals)
+        .await?;
     let mut generation = Generation::default();
     for query in &mut queries {
         generation = query.include_modules();
-        query.times = selection.arrivals();
     }
     if let Some(cursor) = call.query.get("cursor")? {
         queries = parameters::resume(queries, cursor).ok_or_else(|| {

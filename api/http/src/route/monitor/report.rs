@@ -117,6 +117,7 @@ pub(super) fn parse_query(
             length: length.map_err(|error| invalid("step", error))?,
             zone,
         },
+        customers: call.customers().cloned().into(),
         has_increase: aggregates.contains(&Aggregate::Increase),
         ..ReadingQuery::default()
     };

@@ -1,5 +1,6 @@
 //! `/messages/events/merged`: the events of all partitions as one stream.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use roost_actors::client::StoredEvent;
@@ -58,13 +59,15 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
             value.name().to_owned()
         })
     };
-    let kinds = call
+    let mut kinds: BTreeSet<_> = call
         .query
         .all("source")
         .map(source)
         .collect::<Result<_, _>>()?;
+    kinds.extend(call.customers().map(|_| EventKind::Telemetry));
     let filter = TelemetryFilter {
         devices: parameters.devices.clone(),
+        own: call.own.clone(),
         sources: Default::default(),
         partitions: call
             .query

@@ -1,8 +1,9 @@
 //! `/admin/roles`: the roles of an issuer's groups and users.
 
-use roost_admin::oidc::RoleGrant;
-use roost_model::Role;
+use roost_admin::oidc::{LimitedGrantResult, RoleGrant};
+use roost_model::customer::Customers;
 use roost_model::oidc::Grantee;
+use roost_model::{Level, Role};
 use roost_service::prelude::*;
 
 use super::issuer::not_found;
@@ -18,10 +19,15 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     let directory = call.hub().user_directory();
     let mut documents = Vec::new();
     for (name, issuer) in &directory.issuers {
-        for (grantee, role) in issuer.grants() {
+        let limited = issuer
+            .limited_grants()
+            .map(|(grantee, role, it)| (grantee, role, Some(it.names())));
+        let whole = issuer.grants().map(|(grantee, role)| (grantee, role, None));
+        for (grantee, role, customers) in whole.chain(limited) {
             let mut document = RoleGrant {
                 role: role.to_string(),
                 issuer: name.clone(),
+                customers,
                 ..RoleGrant::default()
             };
             match grantee {
@@ -34,23 +40,43 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::document(&documents)
 }
 
-/// Grants a role to a group or a user. Repeating it has no effect. Roost extension.
+/// Grants a role to a group or a user. Repeating it has no effect, except to add customers. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/roles", operation_id = "grantRole",
     request_body = RoleGrant,
     responses(
+        (status = 200, description = "Granted for customers", body = LimitedGrantResult),
         (status = 204),
+        (status = 409, description = "Customers need a finished upgrade"),
         (status = 400, description = "An unknown role or issuer, or too many grants"),
         (status = 503))))]
 pub(crate) async fn create(mut call: Call) -> HandlerResult {
     let grant: RoleGrant = call.json().await?;
     let (grantee, role) = parse(&grant)?;
     audit(&call, &grant, role);
-    call.hub()
-        .update_user_directory(call.user(), |directory| {
-            directory.with_grant(&grant.issuer, grantee, role)
-        })
-        .await?;
-    respond::no_content()
+    let (hub, customers) = (call.hub(), customers(&grant)?);
+    if customers.is_some() {
+        hub.require_level(Level::V0_8, "grants that are limited to customers")?;
+    }
+    hub.update_user_directory(call.user(), |directory| match customers.clone() {
+        Some(customers) => directory.with_limited_grant(&grant.issuer, grantee, role, customers),
+        None => directory.with_grant(&grant.issuer, grantee, role),
+    })
+    .await?;
+    let Some(customers) = customers else {
+        return respond::no_content();
+    };
+    let (devices, mut warnings) = hub.count_customer_devices(&customers).await;
+    let roles = hub
+        .user_directory()
+        .issuers
+        .get(&grant.issuer)
+        .map(|it| it.roles_of(grantee));
+    if let Some(roles) = roles.filter(|it| !it.is_empty()) {
+        warnings.push(format!(
+            "this group or subject also has roles for the whole hub: {roles}"
+        ));
+    }
+    respond::document(&LimitedGrantResult { devices, warnings })
 }
 
 /// Revokes a role. Before the response, every node refuses requests that need it. Roost extension.
@@ -59,7 +85,9 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
         ("role" = String, Query, description = "Name of the role"),
         ("issuer" = String, Query, description = "Name of the issuer"),
         ("group" = Option<String>, Query, description = "The group, unless `subject` is given"),
-        ("subject" = Option<String>, Query, description = "The user's `sub` claim")),
+        ("subject" = Option<String>, Query, description = "The user's `sub` claim"),
+        ("customer" = Option<Vec<String>>, Query,
+            description = "Revokes the role only for this customer, instead of altogether; may be repeated")),
     responses((status = 204), (status = 404), (status = 503))))]
 pub(crate) async fn delete(call: Call) -> HandlerResult {
     let grant = RoleGrant {
@@ -67,6 +95,10 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
         issuer: call.query.get("issuer")?.unwrap_or_default().to_owned(),
         group: call.query.get("group")?.map(str::to_owned),
         subject: call.query.get("subject")?.map(str::to_owned),
+        customers: Some(Vec::from_iter(
+            call.query.all("customer").map(str::to_owned),
+        ))
+        .filter(|it| !it.is_empty()),
     };
     let (grantee, role) = parse(&grant)?;
     audit(&call, &grant, role);
@@ -75,13 +107,24 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
         .issuers
         .get(&grant.issuer)
         .ok_or_else(|| not_found(&grant.issuer))?;
-    if !issuer.roles_of(grantee).contains(role) {
-        let text = format!("the role {role} is not granted to this group or subject");
+    let (customers, granted) = (customers(&grant)?, issuer.customers_of(grantee, role));
+    let is_granted = match &customers {
+        Some(customers) => granted.is_some_and(|it| it.includes(customers)),
+        None => granted.is_some() || issuer.roles_of(grantee).contains(role),
+    };
+    if !is_granted {
+        let limit = customers.map(|it| format!(" for {it}")).unwrap_or_default();
+        let text = format!("the role {role} is not granted to this group or subject{limit}");
         return Err(ApiError::new(Code::NOT_FOUND, text));
     }
     call.hub()
         .update_user_directory(call.user(), |directory| {
-            Ok(directory.without_grant(&grant.issuer, grantee, role))
+            Ok(match &customers {
+                Some(customers) => {
+                    directory.without_limited_grant(&grant.issuer, grantee, role, customers)
+                }
+                None => directory.without_grant(&grant.issuer, grantee, role),
+            })
         })
         .await?;
     respond::no_content()
@@ -104,15 +147,29 @@ fn parse(grant: &RoleGrant) -> Result<(Grantee<'_>, Role), ApiError> {
     }
 }
 
+fn customers(grant: &RoleGrant) -> Result<Option<Customers>, ApiError> {
+    grant
+        .customers
+        .clone()
+        .map(Customers::new)
+        .transpose()
+        .map_err(ApiError::invalid)
+}
+
 fn audit(call: &Call, grant: &RoleGrant, role: Role) {
     let (kind, name) = match grant.group.as_deref() {
         Some(group) => ("group", group),
         None => ("subject", grant.subject.as_deref().unwrap_or_default()),
     };
     Record::set_subject(&call.request, role.name());
+    let limit = grant
+        .customers
+        .as_ref()
+        .map(|it| format!("; customers={it:?}"))
+        .unwrap_or_default();
     Record::set_details(
         &call.request,
-        &format!("issuer={:?}; {kind}={name:?}", grant.issuer),
+        &format!("issuer={:?}; {kind}={name:?}{limit}", grant.issuer),
     );
 }
 

@@ -111,15 +111,16 @@ pub(crate) async fn test_token(mut call: Call) -> HandlerResult {
     match report.user {
         Err(refusal) => result.reason = Some(refusal.to_string()),
         Ok(user) => {
+            let limited = call.hub().user_directory().customer_rights(&user);
             match call.edge().user_roles(&user) {
                 Err(refusal) => result.reason = Some(refusal.to_string()),
-                Ok(roles) if roles.is_empty() => {
+                Ok(roles) if roles.is_empty() && limited.is_empty() => {
                     result.reason = Some(format!(
                         "no role is granted to the user or their groups: {}",
                         report.explanation.unwrap_or_default()
                     ));
                 }
-                Ok(roles) => result.roles = roles.names(),
+                Ok(roles) => result.roles = [roles.names(), limited.role_names()].concat(),
             }
             result.issuer = Some(user.issuer);
             result.subject = Some(user.subject);

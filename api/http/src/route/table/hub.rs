@@ -9,7 +9,7 @@ use crate::route::{
 
 routes! {
     GET    "/admin/whoami"                             Authenticated  => whoami::get
-        {extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
+        {any_customer, extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/connection-info"                    ReadDevices    => connection_info::get
         ["host"] {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/streams"                            ManageTunnels  => stream::list

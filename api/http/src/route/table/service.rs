@@ -14,35 +14,35 @@ routes! {
     POST   "/devices"                                  WriteDevices   => bulk::post
         {audit("bulk registry call"), bounds(Buffered, Registry, Identities)},
     GET    "/devices/{id}"                             ReadDevices    => device::get
-        {bounds(NoBody, Registry, NoGrowth)},
+        {own_device, bounds(NoBody, Registry, NoGrowth)},
     PUT    "/devices/{id}"                             WriteDevices   => device::put
         {audit("create device"), audit_update("update device"), bounds(Buffered, Registry, Identities)},
     DELETE "/devices/{id}"                             WriteDevices   => device::delete
         {audit("delete device"), bounds(NoBody, Registry, NoGrowth)},
     GET    "/devices/{id}/modules"                     Modules(ReadDevices) => module::list
-        {bounds(NoBody, Registry, NoGrowth)},
+        {own_device, bounds(NoBody, Registry, NoGrowth)},
     GET    "/devices/{id}/modules/{mid}"               Modules(ReadDevices) => module::get
-        {bounds(NoBody, Registry, NoGrowth)},
+        {own_device, bounds(NoBody, Registry, NoGrowth)},
     PUT    "/devices/{id}/modules/{mid}"               Modules(WriteDevices) => module::put
         {audit("create module"), audit_update("update module"), bounds(Buffered, Registry, Identities)},
     DELETE "/devices/{id}/modules/{mid}"               Modules(WriteDevices) => module::delete
         {audit("delete module"), bounds(NoBody, Registry, NoGrowth)},
     GET    "/twins/{id}"                               ReadTwins      => twin::get_device
-        {bounds(NoBody, Twin, NoGrowth)},
+        {own_device, bounds(NoBody, Twin, NoGrowth)},
     PATCH  "/twins/{id}"                               WriteTwins     => twin::patch_device
-        {bounds(Buffered, Twin, Identities)},
+        {own_device, bounds(Buffered, Twin, Identities)},
     PUT    "/twins/{id}"                               WriteTwins     => twin::put_device
         {bounds(Buffered, Twin, Identities)},
     GET    "/twins/{id}/modules/{mid}"                 ReadTwins      => twin::get_module
-        {bounds(NoBody, Twin, NoGrowth)},
+        {own_device, bounds(NoBody, Twin, NoGrowth)},
     PATCH  "/twins/{id}/modules/{mid}"                 WriteTwins     => twin::patch_module
-        {bounds(Buffered, Twin, Identities)},
+        {own_device, bounds(Buffered, Twin, Identities)},
     PUT    "/twins/{id}/modules/{mid}"                 WriteTwins     => twin::put_module
         {bounds(Buffered, Twin, Identities)},
     POST   "/twins/{id}/methods"                       InvokeMethods  => method::invoke_device
-        {direct_method, bounds(Buffered, Method, NoGrowth)},
+        {own_device, direct_method, bounds(Buffered, Method, NoGrowth)},
     POST   "/twins/{id}/modules/{mid}/methods"         InvokeMethods  => method::invoke_module
-        {direct_method, bounds(Buffered, Method, NoGrowth)},
+        {own_device, direct_method, bounds(Buffered, Method, NoGrowth)},
     GET    "/digitaltwins/{id}"                        ReadTwins      => digital_twin::get
         {bounds(NoBody, Twin, NoGrowth)},
     PATCH  "/digitaltwins/{id}"                        WriteTwins     => digital_twin::patch
@@ -57,9 +57,9 @@ routes! {
     POST   "/twins/{id}/modules/{mid}/streams/{name}"  OpenTunnels    => stream::request_module
         {audit("request device stream"), bounds(Buffered, Unthrottled, Tunnels)},
     GET    "/devices/{id}/connection"                  ReadDevices    => connection::device
-        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+        {own_device, extension, bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/devices/{id}/modules/{mid}/connection"    ReadDevices    => connection::module
-        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+        {own_device, extension, bounds(NoBody, Unthrottled, NoGrowth)},
     POST   "/devices/keys/regenerate"                  WriteDevices   => keys::regenerate
         {audit("regenerate device keys"), bounds(Buffered, Registry, NoGrowth)},
     GET    "/statistics/devices"                       ReadDevices    => statistics::devices
@@ -67,7 +67,7 @@ routes! {
     GET    "/statistics/service"                       ReadDevices    => statistics::service
         {or_right(SERVICE_CONNECT), bounds(NoBody, Unthrottled, NoGrowth)},
     POST   "/devices/query"                            ReadTwins      => twin_query::post
-        {or_right(REGISTRY_READ), bounds(Buffered, Query, NoGrowth)},
+        {own_devices, or_right(REGISTRY_READ), bounds(Buffered, Query, NoGrowth)},
     POST   "/devices/{id}/messages/events"             Device         => telemetry::post_device
         {bounds(Buffered, PerItem, Messages)},
     POST   "/devices/{id}/modules/{mid}/messages/events"
@@ -81,7 +81,7 @@ routes! {
                                                        Device         => devicebound::abandon
         {bounds(Buffered, Unthrottled, NoGrowth)},
     POST   "/devices/{id}/messages/devicebound"        SendMessages   => devicebound::post
-        {extension, bounds(Buffered, Message, Queue)},
+        {own_device, extension, bounds(Buffered, Message, Queue)},
     DELETE "/devices/{id}/commands"                    SendMessages   => device_queue::purge
         {bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/devices/{id}/messages/queue"              ReadMessages   => device_queue::list

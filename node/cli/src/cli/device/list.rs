@@ -46,7 +46,12 @@ impl ListArgs {
         let devices = match &self.condition {
             Some(condition) => self.matching_twins(&client, condition).await?,
             None => {
-                let mut devices = client.devices(self.top).await?;
+                let mut devices = match client.devices(self.top).await {
+                    Err(error) if error.is_limited_to_customers() => {
+                        self.matching_twins(&client, "*").await?
+                    }
+                    devices => devices?,
+                };
                 for device in &mut devices {
                     self.keys.apply(&mut device.document);
                 }

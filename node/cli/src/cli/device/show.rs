@@ -12,7 +12,7 @@ use roost_model::Identity;
 
 use crate::cli::identity::IdentityArgs;
 use crate::cli::keys::KeyFilter;
-use crate::service::{KeyKind, Received, ServiceClient, TargetArgs};
+use crate::service::{KeyKind, Received, ServiceClient, ServiceError, TargetArgs};
 use crate::style;
 use connection::{connection_line, disconnect_line, error_line, history_table};
 
@@ -55,7 +55,10 @@ impl ShowOptions {
         let mut device = client.identity(&identity).await?;
         self.filter.apply(&mut device.document);
         let connection = client.connection(&identity).await?;
-        let login = mqtt_login(&client, &identity).await?;
+        let login = match mqtt_login(&client, &identity).await {
+            Err(error) if error.is_limited_to_customers() => None,
+            login => login?,
+        };
         if self.json {
             if let Some(document) = device.document.as_object_mut() {
                 document.insert("connection".to_owned(), connection);
@@ -129,7 +132,7 @@ impl ShowOptions {
 pub(super) async fn mqtt_login(
     client: &ServiceClient,
     identity: &Identity,
-) -> anyhow::Result<Option<Received<MqttLogin>>> {
+) -> Result<Option<Received<MqttLogin>>, ServiceError> {
     if identity.module.is_some() {
         return Ok(None);
     }

@@ -6,6 +6,7 @@ use roost_admin::PolicyRequest;
 use roost_model::{Permissions, Role};
 
 use super::{BOTH_KEYS, list, print, put};
+use crate::cli::input;
 use crate::service::{ServiceClient, TargetArgs};
 
 /// Create a policy; the hub generates its keys
@@ -28,13 +29,17 @@ struct Rights {
     name: String,
 
     /// Its permissions, comma-separated
-    #[arg(long, value_name = "RIGHTS", required_unless_present = "role", value_delimiter = ',', value_parser = right)]
+    #[arg(long, value_name = "RIGHTS", required_unless_present_any = ["role", "customer"], value_delimiter = ',', value_parser = right)]
     rights: Vec<String>,
 
     /// Its roles, comma-separated or repeated: reader, consumer, twin-contributor, registry-contributor, contributor,
     /// tunnel-user, owner
     #[arg(long, value_name = "ROLE", value_delimiter = ',')]
     role: Vec<Role>,
+
+    /// Limit it to the devices with this value in the tag `customer`; may be repeated. An update without it keeps them
+    #[arg(long, value_name = "NAME", requires = "role")]
+    customer: Vec<String>,
 
     #[command(flatten)]
     target: TargetArgs,
@@ -66,10 +71,13 @@ impl Rights {
         let request = PolicyRequest {
             rights: Some(self.rights.join(", ")),
             roles: (!roles.is_empty()).then_some(roles),
+            customers: (!self.customer.is_empty()).then_some(self.customer),
             ..PolicyRequest::default()
         };
         let keys = if must_exist { &[] } else { BOTH_KEYS };
-        print(&client, &put(&client, &self.name, request).await?, keys);
+        let policy = put(&client, &self.name, request).await?;
+        print(&client, &policy, keys);
+        policy.warnings.iter().for_each(|it| input::warn(it));
         Ok(())
     }
 }

@@ -12,6 +12,11 @@ impl Path {
         (!names.is_empty()).then_some(Self { names })
     }
 
+    pub(crate) fn of_tag(name: &str) -> Self {
+        let names = vec!["tags".to_owned(), name.to_owned()];
+        Self { names }
+    }
+
     /// Returns the names, from the root down.
     pub fn names(&self) -> &[String] {
         &self.names

@@ -6,6 +6,8 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 
 use super::steps::Steps;
+use crate::codec::Extension;
+use crate::customer::Customers;
 use crate::id::DeviceId;
 use crate::query::Program;
 use crate::telemetry::{FleetQuery, MAX_SKEW, Measurement};
@@ -22,6 +24,8 @@ pub struct ReadingQuery {
     pub steps: Steps,
     /// Whether the readings are those of counters, whose increase is wanted.
     pub has_increase: bool,
+    /// Restricts the report to the devices of these customers, and to their part of the history.
+    pub customers: Extension<Customers>,
     /// The condition of a twin query. Empty for all devices.
     pub condition: String,
     /// Restricts the report to these devices, unless it is empty.

@@ -160,7 +160,8 @@ impl Leader {
 
     /// Like [`Leader::step_values`], for the other monitor.
     pub(super) fn step_silence(&mut self) -> bool {
-        self.silence.configure(self.mutes.clone(), self.replica.now);
+        self.silence
+            .configure(self.mutes.clone(), self.replica.level, self.replica.now);
         let changes = self.silence.step(self.replica.now).unwrap();
         if changes.is_empty() {
             return self.silence.has_backlog();
@@ -200,7 +201,7 @@ impl Leader {
         let mut all = Vec::new();
         let mut before = None;
         loop {
-            let page = reader.past_alarms(Some("r"), (device.as_ref(), ""), before, 999);
+            let page = reader.past_alarms(Some("r"), (device.as_ref(), ""), None, before, 999);
             let page = page.unwrap();
             let Some((last, _)) = page.last() else {
                 return all;

@@ -262,6 +262,7 @@ fn only_what_is_open_at_the_end_of_a_mute_gets_an_event() {
         });
         let now = leader.replica.now;
         let mute = AlarmMute {
+            customers: None.into(),
             devices: Default::default(),
             rule: Some("r".to_owned()),
             sensor: None,

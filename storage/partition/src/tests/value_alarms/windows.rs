@@ -201,6 +201,38 @@ fn a_recreated_device_starts_with_an_empty_window() {
 }
 
 #[test]
+fn a_handover_ends_the_alarm_and_empties_the_window_also_for_a_new_leader() {
+    for has_new_leader in [false, true] {
+        let mut leader = leader_with(WARM);
+        set_tags(&mut leader, "a", r#"{"customer": "first"}"#);
+        send_each_minute(&mut leader, &[900.0; 3]);
+        set_tags(&mut leader, "a", r#"{"customer": "second"}"#);
+        if has_new_leader {
+            leader.begin_term();
+        }
+        leader.wait(1);
+        send_each_minute(&mut leader, &[50.0]);
+        assert_eq!(leader.summary(), ["s raised", "s handedOver"]);
+        send_each_minute(&mut leader, &[70.0]);
+        assert_eq!(leader.events()[2]["values"], json!({"avg('t', '12m')": 60}));
+    }
+}
+
+#[test]
+fn a_wrong_time_of_handover_stops_no_alarm() {
+    for since in ["2099-01-01", "soon"] {
+        let mut leader = leader_with(WARM);
+        set_tags(
+            &mut leader,
+            "a",
+            &json!({"customerSince": since}).to_string(),
+        );
+        send_each_minute(&mut leader, &[60.0; 2]);
+        assert_eq!(leader.summary(), ["s raised"]);
+    }
+}
+
+#[test]
 fn a_device_that_becomes_a_target_is_judged_with_its_earlier_readings() {
     let mut leader = leader_with(WARM);
     let mut rule = spec(WARM, 0, "");

@@ -20,7 +20,7 @@ const MAX_STEP: Duration = Duration::from_secs(366 * 86_400);
 #[derive(Debug)]
 pub(super) struct PageParameters<'a> {
     pub(super) limit: usize,
-    times: Range<Timestamp>,
+    pub(super) times: Range<Timestamp>,
     newest_first: bool,
     sources: Vec<String>,
     cursor: Option<&'a str>,
@@ -55,11 +55,10 @@ impl<'a> PageParameters<'a> {
         })
     }
 
-    /// Applies the page's parameters to `queries`, which cover all of an identity's telemetry, newest first. Returns
+    /// Applies the page's parameters to `queries`, which cover its times, newest first. Returns
     /// the queries that are still to be run, in reading order.
     pub(super) fn apply(self, mut queries: Vec<EventQuery>) -> Result<Vec<EventQuery>, ApiError> {
         for query in &mut queries {
-            query.times = self.times.clone();
             query.newest_first = self.newest_first;
             if !self.sources.is_empty() {
                 query.sources.clone_from(&self.sources);

@@ -28,10 +28,7 @@ pub(super) async fn read(
     mut series: Series,
     max_events: u32,
 ) -> Result<(Series, ScanSummary, Option<String>), ApiError> {
-    let mut queries = call.hub().history_queries(identity).await?;
-    for query in &mut queries {
-        query.times = times.clone();
-    }
+    let mut queries = call.hub().history_queries(identity, times).await?;
     let (events, bytes) = if let Some(cursor) = call.query.get("cursor")? {
         (queries, series) = resume(queries, series, cursor).ok_or_else(|| {
             ApiError::invalid(
