@@ -93,6 +93,15 @@ test("a customer changes desired properties, calls a method and sends a message"
   await tab.sees("The message is queued");
 });
 
+test("a measurement replaces the chart of the field with its name, and a query is declined", async () => {
+  await hub.call("PUT", "/measurements/acmeLoad", { unit: "W", sources: [{ path: "acmeLoad" }] });
+  await inspector.open("devices/fridge-2/telemetry");
+  await shows(tab.locator(".charts .stat > .soft:not([title], .readout)"), ["acmeLoad", "temperature", "celsius"]);
+  await tab.locator("#search").fill("SELECT * FROM devices");
+  await tab.keyboard.press("Enter");
+  await tab.sees("a condition without SELECT");
+});
+
 test("every page and dialog works at both widths, and shows nothing of another customer", async () => {
   const further = ["devices/fridge-1", "devices?q=nothing", "reports?measurement=temperature&by=device"];
   const places = new Set([...(await inspector.links("aside nav a")), ...further]);

@@ -8,7 +8,9 @@ import { deviceLink, encode, withParams } from "../core/location";
 import { may } from "../core/session";
 import type { Device } from "../schemas";
 import { Icon } from "./icon";
+import { notify } from "./overlay";
 
+const QUERY = /^\s*select\s/i;
 const MOST_SUGGESTIONS = 8;
 const TYPING_PAUSE_MS = 150;
 const CONDITIONS = ["status = 'disabled'", "connectionState = 'Connected'", "connectionState = 'Disconnected'"];
@@ -32,7 +34,7 @@ const isRegistered = async (id: string): Promise<boolean> =>
 
 /** Returns the page of the device with this id, or else that of the query or of the matching devices. */
 async function destination(q: string): Promise<string> {
-  if (may("read-twins") && /^select\s/i.test(q)) return withParams("#/queries", { q });
+  if (may("read-twins") && QUERY.test(q)) return withParams("#/queries", { q });
   const exists = ID_CHARACTERS.test(q) && (await isRegistered(q).catch(() => false));
   return exists ? deviceLink(q) : withParams("#/devices", { q });
 }
@@ -53,6 +55,7 @@ export function GlobalSearch(): VNode {
   const label = isCustomer() ? "Go to a device" : "Go to a device, or query";
   const submit = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault();
+    if (isCustomer() && QUERY.test(text)) return notify("Enter a device's id, or a condition without SELECT", "bad");
     if (text.trim()) location.hash = await destination(text.trim());
     setText("");
   };

@@ -128,13 +128,17 @@ function chartedFields(id: string, latest: Reading[], events: Event[], rules: Al
   return [...ranks.keys()].sort((a, b) => (ranks.get(a) ?? 0) - (ranks.get(b) ?? 0));
 }
 
+/** A customer is not told the sources. The field with the measurement's name would get a second chart with that title. */
+const sourcesOf = ({ name, sources }: Measurement): Measurement["sources"] =>
+  sources.length ? sources : [{ path: name }];
+
 export function Charts({ id, module, path, latest = [], period, field }: ChartsProps): VNode {
   const deviceRules = useDeviceRules(id);
   // The order is decided once, so that charts do not move while they are read.
   const sample = useApi<TelemetryPage>(!field && latest.length > 0 && `/devices/${path}/telemetry?fields=true`, 0);
   const ordered = sample.data || sample.error ? chartedFields(id, latest, sample.data?.events ?? [], deviceRules) : [];
   const { definitions, rows, isReady } = useMeasured(!module && !field && id);
-  const sources = definitions.flatMap((definition) => definition.sources);
+  const sources = definitions.flatMap(sourcesOf);
   const others = isReady ? ordered.filter((name) => !sources.some((source) => selects(source, name, id))) : [];
   const names = field ? [field] : others.slice(0, MOST_CHARTS);
   const refresh = seriesRefresh(period);
@@ -144,10 +148,10 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
   const subject = { id, module, path };
   const rulesOf = useChartRules(subject, deviceRules);
   // The chart of a measurement replaces those of its fields, so it shows their rules too.
-  const measurementRules = ({ name, sources }: Measurement): ChartRule[] => [
-    ...rulesOf({ name: measurementOperand(name), events: [] }),
+  const measurementRules = (definition: Measurement): ChartRule[] => [
+    ...rulesOf({ name: measurementOperand(definition.name), events: [] }),
     ...latest.flatMap((reading) => {
-      const source = sources.find((one) => selects(one, reading.name, id));
+      const source = sourcesOf(definition).find((one) => selects(one, reading.name, id));
       const isConverted = Boolean(source?.scale ?? source?.offset ?? source?.value);
       return source ? rulesOf({ name: reading.name, events: sample.data?.events ?? [], isConverted }) : [];
     }),
