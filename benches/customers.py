@@ -3,7 +3,6 @@
 
 import json
 from contextlib import closing
-from functools import partial
 from statistics import median
 
 from alarms import Client, milliseconds, until
@@ -11,10 +10,10 @@ from dev_hub import KEYS, DevHub, new_hub, parse_arguments, print_head, print_ro
 
 CUSTOMERS_TIMED = 10
 PAGE = 100
-REQUESTS = {
+REQUESTS: dict[str, tuple[str, str, object]] = {
     "list": ("POST", "/devices/query", {"query": "SELECT * FROM devices ORDER BY deviceId"}),
-    "table": ("GET", f"/fleet/values?field=t&sort=values.t&alarms=true&max={PAGE}"),
-    "alarms": ("GET", f"/alarms?order=urgency&latest=true&max={PAGE}"),
+    "table": ("GET", f"/fleet/values?field=t&sort=values.t&alarms=true&max={PAGE}", None),
+    "alarms": ("GET", f"/alarms?order=urgency&latest=true&max={PAGE}", None),
 }
 
 
@@ -42,7 +41,7 @@ def time_of(hub: DevHub, customer: int, name: str) -> float:
     with closing(Client(hub)) as client:
         authorization = f"{token(hub.host, KEYS['primaryKey'])}&skn=c{customer}"
         client.headers = {"Authorization": authorization, "x-ms-max-item-count": str(PAGE)}
-        return milliseconds(partial(client.call, *REQUESTS[name]))
+        return milliseconds(lambda: client.call(*REQUESTS[name]))
 
 
 def main() -> None:

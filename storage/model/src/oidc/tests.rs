@@ -391,3 +391,21 @@ fn a_limited_grant_gives_no_role_and_ends_by_customer_or_with_its_user() {
     let owner = directory().with_limited_grant("corp", ops, Role::Owner, customers("a"));
     assert_refused(owner, "reader");
 }
+
+#[test]
+fn limited_grants_have_limits_on_their_number_and_their_names() {
+    let grant = |directory: UserDirectory, number: usize, customers: usize| {
+        let names = Customers::new((0..customers).map(|it| format!("{it:064}"))).unwrap();
+        let group = format!("{number:064}");
+        directory.with_limited_grant("corp", Grantee::Group(&group), Role::Reader, names)
+    };
+    for (customers, fitting) in [
+        (1, MAX_LIMITED_GRANTS),
+        (63, MAX_LIMITED_GRANT_BYTES / (64 * 64)),
+    ] {
+        let full = (0..fitting).try_fold(directory(), |it, number| grant(it, number, customers));
+        let full = full.unwrap();
+        assert!(full.encode_stored().len() < 2 * MAX_LIMITED_GRANT_BYTES);
+        assert_refused(grant(full, fitting, 1), "limited to customers");
+    }
+}
