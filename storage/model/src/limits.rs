@@ -41,7 +41,7 @@ pub const STREAM_HANDSHAKE_SECONDS: u64 = 60;
 /// Maximum length of a stream name. Roost-specific.
 pub const MAX_STREAM_NAME_CHARS: usize = 128;
 
-// OpenID Connect. Roost-specific. A hub at all of these limits fits into one document.
+// OpenID Connect. Roost-specific. Without limited grants, a hub at all of these limits fits into one document.
 
 /// Maximum issuers per hub.
 pub const MAX_ISSUERS: usize = 4;
