@@ -68,7 +68,7 @@ EXPECTED = {
         "--device submeter-3": Expect(r"2026-03-30T00:00:00\+02:00 +45360\.6 +47\.6"),
     },
     "customers": {
-        "^as_acme query": Expect(r"\A[^\n]*boiler-1[^\n]*\n[^\n]*boiler-2[^\n]*\n\Z"),
+        "^as_acme query": Expect(r"boiler-1.*boiler-2.*\(2 rows\)"),
         "job list": Expect("limited to the devices of acme", status=1),
         "globex\"}'$": Expect("customerSince"),
     },
