@@ -169,6 +169,7 @@ request::requests! {
         ReadRouteWorkers [24] -> [0] Vec<routing::RouteWorkerReport>, AtLeader, Always;
         SkipEvent [25, 0] -> [0] (), AtLeader, Always;
         ListRouteDeadLetters [25, 1] -> [0] Vec<SetAside>, AtLeader, Always;
+        CountRouteDeadLetters [61] -> [0] (u64, roost_model::SequenceNumber), AtLeader, Always, roost_model::Level::V0_8;
         ResendRouteDeadLetters [25, 2] -> [0] bool, AtLeader, Always;
         ConfirmAlertRound [25, 3] -> [0] Vec<bool>, AtLeader, Always;
     }

@@ -24,6 +24,10 @@ pub struct ListRouteDeadLetters {
     pub from: SequenceNumber,
 }
 
+/// Counts the dead letters that a listing would return. The response also has the oldest retained event.
+#[derive(Debug, Clone, Encode, Decode)]
+pub struct CountRouteDeadLetters(pub RouteWorkerId);
+
 /// Schedules one or all dead letters for resending. The response says whether any matched.
 #[derive(Debug, Clone, Encode, Decode)]
 pub struct ResendRouteDeadLetters {

@@ -12,7 +12,9 @@ use super::read;
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::wire::error::Refused;
 use crate::wire::request::Answer;
-use crate::wire::routing::{ListRouteDeadLetters, ResendRouteDeadLetters, SkipEvent};
+use crate::wire::routing::{
+    CountRouteDeadLetters, ListRouteDeadLetters, ResendRouteDeadLetters, SkipEvent,
+};
 
 /// The maximum number of dead letters per operation, and per page of a listing.
 const PAGE_SIZE: usize = 500;
@@ -127,6 +129,20 @@ impl ServeAtLeader for ListRouteDeadLetters {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         worker_state(leadership, self.worker).await?;
         list(leadership, self.worker, self.from..END).await
+    }
+}
+
+impl ServeAtLeader for CountRouteDeadLetters {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let table = &leadership.state.route_workers;
+        let recent: Vec<_> = table.inspect(self.0, |record| {
+            record.set_aside.iter().map(|it| it.sequence).collect()
+        });
+        save(leadership).await?;
+        let begin = leadership.reader().bounds().begin;
+        let count = leadership.read(move |reader| reader.count_route_dead_letters(self.0, &recent));
+        Ok((count.await?, begin))
     }
 }
 

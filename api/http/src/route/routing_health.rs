@@ -26,8 +26,11 @@ pub(super) const WITHHELD_REASON: &str = "only an owner can read the reason";
 #[cfg_attr(test, utoipa::path(get, path = "/admin/routing/health", operation_id = "getRoutingHealth",
     responses((status = 200, body = RoutingHealth), (status = 503))))]
 pub(crate) async fn get(call: Call) -> HandlerResult {
-    let all = call.hub().routing_health().await?.into_iter();
-    let mut value: Vec<_> = all.map(endpoint_health).collect();
+    let mut value = Vec::new();
+    for mut endpoint in call.hub().routing_health().await? {
+        Box::pin(call.hub().omit_expired_dead_letters(&mut endpoint.workers)).await?;
+        value.push(endpoint_health(endpoint));
+    }
     let routing = call.hub().routing();
     for health in &mut value {
         if let Some((kind, _)) = routing.document.endpoints.get(&health.endpoint_id) {

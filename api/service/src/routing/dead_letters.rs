@@ -2,10 +2,12 @@
 
 use easy_ext::ext;
 use futures::future::try_join_all;
-use roost_actors::wire::routing::{ListRouteDeadLetters, ResendRouteDeadLetters, SkipEvent};
-use roost_actors::{HubClient, HubError};
+use roost_actors::wire::routing::{
+    CountRouteDeadLetters, ListRouteDeadLetters, ResendRouteDeadLetters, SkipEvent,
+};
+use roost_actors::{HubClient, HubError, RouteWorkerReport};
 use roost_model::routing::{RouteWorkerId, SetAside};
-use roost_model::{ErrorCode, PartitionId, SequenceNumber};
+use roost_model::{ErrorCode, Level, PartitionId, SequenceNumber};
 
 /// The dead letters of routing endpoints.
 #[ext(RouteDeadLettersExt)]
@@ -45,6 +47,28 @@ pub impl HubClient {
             from = SequenceNumber::FIRST;
         }
         Ok(None)
+    }
+
+    /// Removes the dead letters whose events have expired from an endpoint's reports, which are ordered by partition.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    async fn omit_expired_dead_letters(
+        &self,
+        reports: &mut [RouteWorkerReport],
+    ) -> Result<(), HubError> {
+        let reports = self.partitions().zip(reports);
+        let counted =
+            reports.filter(|(_, it)| it.record.set_aside_count > 0 && self.level() >= Level::V0_8);
+        let requests = counted.map(async |(partition, report)| {
+            let (count, begin) = self
+                .ask(partition, CountRouteDeadLetters(report.id))
+                .await?;
+            report.record.set_aside_count = count;
+            report.record.set_aside.retain(|it| it.sequence >= begin);
+            Ok(())
+        });
+        try_join_all(requests).await.map(drop)
     }
 
     /// Schedules one dead letter for resending, or all if `event` is `None`. Each is removed once the endpoint accepts

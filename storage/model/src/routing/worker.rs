@@ -43,6 +43,7 @@ pub struct RouteWorkerRecord {
     pub last_failure: Option<(Timestamp, Failure)>,
     /// The most recent dead letters, oldest first.
     pub set_aside: VecDeque<SetAside>,
+    /// The number of dead letters, including those whose events have expired.
     pub set_aside_count: u64,
     /// The number of events that were deleted, or given up as damaged, before the worker read them.
     pub lost_count: u64,

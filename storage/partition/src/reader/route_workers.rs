@@ -128,6 +128,27 @@ impl Reader {
         self.read(|rows, _| StoredRouteWorker::all(rows))
     }
 
+    /// Counts a route worker's dead letters whose events are retained. `recent` are those in its record, which release 0.2
+    /// stored nowhere else.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub fn count_route_dead_letters(
+        &self,
+        id: RouteWorkerId,
+        recent: &[SequenceNumber],
+    ) -> Result<u64, PartitionError> {
+        let suffix = |sequence| route_worker::dead_letter_suffix(id, sequence);
+        self.read(|rows, row| {
+            let stored = rows.scan(PARTITION, &suffix(row.begin), &suffix(END));
+            let mut count = stored.map(|it| it.map(|_| 1)).sum::<Result<u64, _>>()?;
+            for sequence in recent.iter().filter(|it| **it >= row.begin) {
+                count += u64::from(rows.get(PARTITION, &suffix(*sequence))?.is_none());
+            }
+            Ok(count)
+        })
+    }
+
     /// Returns a route worker's first dead letters in `range`, skipping those whose events were trimmed.
     ///
     /// # Errors

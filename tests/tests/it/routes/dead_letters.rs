@@ -95,6 +95,16 @@ async fn a_message_is_skipped_and_all_dead_letters_are_listed_and_sent_again_aft
     numbers.sort();
     numbers.dedup();
     assert_eq!(numbers, Vec::from_iter(0..66));
+
+    println!("a dead letter whose event has expired is neither listed nor counted");
+    let backup = hub.folder().join("without-events.backup");
+    let command = format!("backup|{}|--no-events", backup.display());
+    run(&hub, &command).await.unwrap();
+    restore(&mut hub, &backup).await;
+    until_dead_letters(&hub, name, 0).await;
+    let health = until_caught_up(&hub, name).await;
+    assert_eq!(sum(&health, "setAsideCount"), 0);
+    assert!(!health.to_string().contains("cannot handle it"), "{health}");
     hook.stop().await.unwrap();
 }
 
