@@ -80,7 +80,7 @@ impl ServeAtLeader for PreviewMeasurement {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let deadline = Instant::now() + PREVIEW_TIME;
         let mut preview = with_table(leadership, move |table, reader, now| {
-            let (query, decoders) = (&self.0, table.decoders.clone());
+            let (query, decoders) = (&self.0, table.definitions.decoders.clone());
             let mut preview = MeasurementPreview::new(query);
             table.sample(reader, &query.condition, now, |device, messages| {
                 preview.add_device(query, device, messages, &decoders);
@@ -102,7 +102,10 @@ impl ServeAtLeader for PreviewDecoder {
             .map_err(|reason| Refused::rejected(ErrorCode::ArgumentInvalid, reason))?;
         let deadline = Instant::now() + PREVIEW_TIME;
         with_table(leadership, move |table, reader, now| {
-            let (mut preview, current) = (DecoderPreview::default(), table.decoders.clone());
+            let (mut preview, current) = (
+                DecoderPreview::default(),
+                table.definitions.decoders.clone(),
+            );
             table.sample(reader, "", now, |_, messages| {
                 messages
                     .iter()
@@ -125,7 +128,7 @@ async fn with_table<T: Send + 'static>(
     cache.used.notify_one();
     let mut cached = cache.table.lock().await;
     let (mut table, now) = (std::mem::take(&mut *cached), leadership.now());
-    table.decoders = leadership.context.definitions().decoders.clone();
+    table.definitions = leadership.context.definitions();
     let result;
     (result, *cached) = leadership
         .read(move |reader| Ok((read(&mut table, reader, now)?, table)))

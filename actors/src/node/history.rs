@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_cluster::{Fitness, SpawnBoxed as _};
-use roost_model::body::Decoders;
+use roost_model::telemetry::Definitions;
 use roost_partition::{PartitionError, Reader};
 use tokio::time::{Instant, timeout};
 
@@ -37,15 +37,16 @@ async fn respond(context: Arc<Context>, request: ScanEvents, reply: ReplyPort<Sc
         reply.refuse(Refused::NotLeader(None));
         return;
     };
-    let decoders = context.definitions().decoders.clone();
+    let definitions = context.definitions();
     let reader = current_reader(&context, &request).await;
-    let Some(reader) = reader.filter(|_| request.decoders.0.first().copied() == decoders.version())
+    let Some(reader) =
+        reader.filter(|_| request.decoders.0.first().copied() == definitions.decoders.version())
     else {
         reply.refuse(Refused::NotLeader(None));
         return;
     };
     let started = Instant::now();
-    match read_blocking(reader, move |reader| scan(reader, request, &decoders)).await {
+    match read_blocking(reader, move |reader| scan(reader, request, &definitions)).await {
         Ok(scanned) => {
             metrics::history_scanned(&context.hub, &scanned.summary);
             reply.send(scanned);
@@ -78,19 +79,23 @@ async fn current_reader(context: &Context, request: &ScanEvents) -> Option<Reade
 fn scan(
     reader: &Reader,
     request: ScanEvents,
-    decoders: &Decoders,
+    definitions: &Definitions,
 ) -> Result<Scanned, PartitionError> {
     let mut collector = *request.collector;
-    let mut page_bytes = 0;
+    let (mut page_bytes, decoders) = (0, &definitions.decoders);
     let (query, budget) = (&request.query, &request.budget);
     let max_misses = (budget.max_bytes_per_query.bytes() / MISS_BYTES).max(MIN_MISSES);
     let summary =
         reader.scan_events_within(query, budget, max_misses, |sequence, time, record| {
+            let is_former = |it| definitions.has_reading_before(it, &record, time);
             match &mut collector {
+                Collector::Readings(readings) => readings.add(time, &record, decoders),
+                _ if query.handover.get().copied().is_some_and(is_former) => {
+                    ControlFlow::Continue(())
+                }
                 Collector::Latest(latest) => latest.add(time, &record, decoders),
                 Collector::Series(series) => series.add(time, &record, decoders),
                 Collector::ExactSeries(series) => series.add(time, &record, decoders),
-                Collector::Readings(readings) => readings.add(time, &record, decoders),
                 Collector::Events { limit, events } => {
                     if events.len() >= *limit || page_bytes >= PAGE_BYTES {
                         return ControlFlow::Break(());

@@ -116,7 +116,9 @@ impl TelemetryReader {
         });
         let source_starts = try_join_all(source_starts).await?;
         filter.text = filter.text.map(|text| text.to_lowercase());
-        let filter = Box::new(move |entry: &Entry<Event>| filter.matches(&kinds, &entry.item));
+        let client = hub.clone();
+        let filter =
+            Box::new(move |entry: &Entry<Event>| filter.matches(&client, &kinds, &entry.item));
         let mut merge = Merge::new(tails, TAILS_BYTES / usize::from(count.max(1)), filter, rate);
         merge.open(source_starts, start).await;
         Ok(TelemetryReader { merge, permit })
@@ -199,14 +201,19 @@ impl TelemetryFilter {
         })
     }
 
-    fn matches(&self, kinds: &BTreeSet<EventKind>, event: &Event) -> bool {
-        let record = &event.stored.record;
+    fn matches(&self, hub: &HubClient, kinds: &BTreeSet<EventKind>, event: &Event) -> bool {
+        let (record, at) = (&event.stored.record, event.stored.enqueued_at);
         // The key is the device's id. For a module, it is followed by a zero byte and the module's id.
         let device = record.identity_key().split(|byte| *byte == 0).next();
         let is_device = |id: &DeviceId| Some(id.as_str().as_bytes()) == device;
         let is_earlier = |(id, own): (&DeviceId, &Ownership)| {
             is_device(id)
-                && (event.stored.enqueued_at < own.start() || record.generation() < own.generation)
+                && (at < own.start()
+                    || record.generation() < own.generation
+                    || hub
+                        .context
+                        .definitions()
+                        .has_reading_before(own.since, record, at))
         };
         is_selected(kinds, &record.kind())
             && !self.own.iter().any(is_earlier)

@@ -8,6 +8,7 @@ use roost_model::document::Issuance;
 use roost_model::x509::{certificate_from, certificates_from, crl_from};
 use roost_model::{CertificateAuthority, ErrorCode, Precondition, RevocationList};
 
+use crate::error::invalid;
 use crate::policies::change_access;
 
 /// The administration of the hub's CAs.
@@ -266,8 +267,4 @@ async fn read_upload<T: Send + 'static>(
 ) -> Result<T, HubError> {
     let result = blocking::run(read).await;
     result.map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))?
-}
-
-fn invalid(error: impl std::fmt::Display) -> HubError {
-    HubError::new(ErrorCode::ArgumentInvalid, error.to_string())
 }

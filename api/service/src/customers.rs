@@ -6,13 +6,13 @@ use easy_ext::ext;
 use futures::future::try_join_all;
 use roost_actors::wire::fleet::ReadOwnDevices;
 use roost_actors::{HubClient, HubError, check_precondition};
-use roost_model::customer::MAX_CUSTOMERS;
-use roost_model::customer::{Customers, OwnDevices};
+use roost_model::customer::{Customers, MAX_CUSTOMERS, OwnDevices};
 use roost_model::document::{Document as _, LimitedPolicy};
 use roost_model::limits::MAX_LIMITED_GRANTS;
 use roost_model::{DeviceId, ErrorCode, Level, Permissions, Precondition, SharedAccessPolicy};
 use serde_json::Value;
 
+use crate::error::invalid;
 use crate::policies::{PolicyDraft, key_or_random};
 
 /// Access that is limited to customers.
@@ -167,8 +167,4 @@ pub impl HubClient {
 
 fn deleted() -> HubError {
     HubError::new(ErrorCode::GenericNotFound, "the policy has been deleted")
-}
-
-fn invalid(reason: impl ToString) -> HubError {
-    HubError::new(ErrorCode::ArgumentInvalid, reason.to_string())
 }

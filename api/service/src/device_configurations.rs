@@ -22,6 +22,7 @@ use roost_model::{ETag, ErrorCode, Identity, Precondition};
 use serde_json::Value;
 use tokio::time::Instant;
 
+use crate::error::invalid;
 use crate::jobs::preview_targets;
 
 const EDGE_DEVICES: &str = "capabilities.iotEdge = true";
@@ -418,10 +419,6 @@ fn not_found(id: &str) -> HubError {
         ErrorCode::ConfigurationNotFound,
         format!("there is no configuration {id:.130}"),
     )
-}
-
-fn invalid(reason: impl std::fmt::Display) -> HubError {
-    HubError::new(ErrorCode::ArgumentInvalid, reason.to_string())
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use roost_model::telemetry::{FleetPage, FleetQuery, ReadingQuery, Report, Sensor
 use roost_model::{ErrorCode, Identity, Level};
 
 use crate::customers::CustomersExt as _;
+use crate::error::invalid;
 use crate::measurements::MeasurementsExt as _;
 
 /// The latest values and the readings of many devices.
@@ -55,7 +56,6 @@ pub impl HubClient {
     /// # Errors
     /// 400004 for an invalid query or past a limit, 404001 for an unknown device, 503001 when a partition has no leader.
     async fn report(&self, mut query: ReadingQuery) -> Result<Report, HubError> {
-        let invalid = |reason| HubError::new(ErrorCode::ArgumentInvalid, reason);
         self.require_level(Level::V0_8, "reports")?;
         query.condition = QueryText::Condition(&query.condition, Source::Devices).to_stored();
         query.compile().map_err(invalid)?;

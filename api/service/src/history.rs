@@ -18,6 +18,22 @@ use tokio::time::Instant;
 /// The timeout for one replica, which may have to read as many bytes from disk as a query is allowed.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The part of a device's history that a caller has asked for.
+#[derive(Debug, Clone)]
+pub struct HistoryRange {
+    pub times: Range<Timestamp>,
+    /// The time from which the caller may see the history.
+    pub handover: Timestamp,
+}
+
+impl HistoryRange {
+    /// Returns the times that the caller may see.
+    pub fn visible(&self) -> Range<Timestamp> {
+        let start = self.times.start.max(self.handover);
+        start..self.times.end.max(start)
+    }
+}
+
 /// Queries over stored telemetry.
 #[ext(HistoryExt)]
 pub impl HubClient {
@@ -29,7 +45,7 @@ pub impl HubClient {
     async fn history_queries(
         &self,
         identity: &Identity,
-        times: Range<Timestamp>,
+        times: HistoryRange,
     ) -> Result<Vec<EventQuery>, HubError> {
         let partition = self.try_partition_of(identity)?;
         let read = ReadIdentity {
@@ -48,7 +64,8 @@ pub impl HubClient {
             let end = range.end.min(info.next_sequence);
             let mut query = EventQuery::of_identity(partition, identity, generation, end);
             query.sequences.start = range.start;
-            query.times = times.clone();
+            query.times = times.visible();
+            query.handover = Some(times.handover).filter(|it| !it.is_never()).into();
             query.sources = vec![MessageSource::Telemetry.name().to_owned()];
             queries.push(query);
         }
@@ -100,7 +117,7 @@ pub impl HubClient {
     async fn history_latest(
         &self,
         identity: &Identity,
-        times: Range<Timestamp>,
+        times: HistoryRange,
     ) -> Result<LatestValues, HubError> {
         let queries = self.history_queries(identity, times).await?;
         let budget = self.section()?;
@@ -126,7 +143,7 @@ pub impl HubClient {
     async fn history_series(
         &self,
         identity: &Identity,
-        times: Range<Timestamp>,
+        times: HistoryRange,
         series: Series,
     ) -> Result<(Series, ScanSummary), HubError> {
         let queries = self.history_queries(identity, times).await?;

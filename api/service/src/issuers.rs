@@ -7,7 +7,9 @@ use roost_model::error_code::ReasonCode;
 use roost_model::oidc::{
     InvalidIssuer, Issuer, IssuerSettings, KnownUser, KnownUsers, Provider, UserDirectory,
 };
-use roost_model::{Action, ErrorCode, Precondition, User};
+use roost_model::{Action, Precondition, User};
+
+use crate::error::invalid;
 
 /// The administration of OpenID Connect issuers.
 #[ext(IssuersExt)]
@@ -109,10 +111,6 @@ fn unusable_provider(url: &str, reason: &str) -> HubError {
         error.reason_code = Some(ReasonCode::UntrustedProvider);
     }
     error
-}
-
-fn invalid(reason: impl ToString) -> HubError {
-    HubError::new(ErrorCode::ArgumentInvalid, reason.to_string())
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ mod alarms;
 mod authorities;
 mod customers;
 mod device_configurations;
+mod error;
 mod files;
 mod fleet;
 mod history;
@@ -33,6 +34,7 @@ pub use files::{
     FileBody, FileError, FileReplicaStatus, FileStatus, OpenUpload, ReceivedFileNotification,
     StartedUpload,
 };
+pub use history::HistoryRange;
 pub use import::{FailureHook, ImportFailure, ImportProgress, Importer};
 pub use jobs::{ContainerFile, JobDraft};
 pub use measurements::Consent;

@@ -1,7 +1,6 @@
 //! The definitions of measurements and decoders, and their previews.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 
 use easy_ext::ext;
 use roost_actors::wire::fleet::{PreviewDecoder, PreviewMeasurement};
@@ -11,6 +10,8 @@ use roost_model::document::{AlarmRules, find_measurement};
 use roost_model::routing::{EndpointType, Routing};
 use roost_model::telemetry::{DecoderPreview, Measurement, MeasurementPreview, PreviewQuery};
 use roost_model::{ErrorCode, Level, Precondition};
+
+use crate::error::invalid;
 
 const FORCE: &str = "To change them, repeat the request with --force (force=true)";
 const NEW_FIELDS: &str = "name, when, value, timeZone and [{sensor}] in sources";
@@ -271,8 +272,4 @@ async fn change_measurement(
     hub.update_document("", Precondition::None, change)
         .await
         .map(drop)
-}
-
-fn invalid(error: impl Display) -> HubError {
-    HubError::new(ErrorCode::ArgumentInvalid, error.to_string())
 }

@@ -17,6 +17,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use self::configuration::ConfigurationExt as _;
+use crate::error::invalid;
 
 const LEAST_PRIVILEGE: &str = "least_privilege";
 
@@ -239,8 +240,4 @@ fn split_off_section(
 fn to_json(settings: &impl Serialize) -> Result<Value, HubError> {
     serde_json::to_value(settings)
         .map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))
-}
-
-fn invalid(error: InvalidConfiguration) -> HubError {
-    HubError::new(ErrorCode::ArgumentInvalid, error.to_string())
 }

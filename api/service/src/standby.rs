@@ -17,10 +17,11 @@ use roost_cluster::{
     AccessCommand, FIRST_HUB, MAX_STANDBY_LAG, MetaCommand, SlotError, SlotRefusal,
 };
 use roost_model::document::{PeerSite, SiteRecord, SiteRole};
-use roost_model::{ErrorCode, Permissions, Precondition};
+use roost_model::{Permissions, Precondition};
 use tokio::time::timeout;
 
 use self::status::{local_status, survey_sites};
+use crate::error::invalid;
 use crate::policies::{PoliciesExt as _, PolicyDraft};
 
 /// How long one call waits for a failover to finish.
@@ -270,10 +271,6 @@ fn parse_cluster(text: &str) -> Result<u128, HubError> {
     let id = u128::from_str_radix(text, 16).ok();
     id.filter(|_| text.len() == 32)
         .ok_or_else(|| invalid("invalid cluster: expected 32 hexadecimal digits".to_owned()))
-}
-
-fn invalid(reason: String) -> HubError {
-    HubError::new(ErrorCode::ArgumentInvalid, reason)
 }
 
 fn no_peer() -> HubError {

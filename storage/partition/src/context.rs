@@ -6,6 +6,7 @@ mod configurations;
 mod entries;
 mod events;
 mod feedback;
+mod handovers;
 mod identities;
 mod indexes;
 mod jobs;

@@ -6,16 +6,17 @@ mod selection;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 use roost_model::alarm::Severity;
-use roost_model::body::{Decoders, number_in};
+use roost_model::body::number_in;
 use roost_model::page::SortedPage;
 use roost_model::telemetry::{
-    Fields, FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, Measurement, OpenAlarms,
-    SensorRow,
+    Definitions, Fields, FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, Measurement,
+    OpenAlarms, SensorRow,
 };
 use roost_model::twin::{TwinSection, ValueRef};
-use roost_model::{DeviceId, Identity, Record, Timestamp};
+use roost_model::{DeviceId, Identity, Record, SequenceNumber, Timestamp};
 use serde_json::Value as Json;
 
 use self::row::{Cell, Column, Row};
@@ -44,8 +45,8 @@ pub struct FleetTable {
     caches: [LatestCache; 2],
     /// Those of recent conditions, the newest first.
     selections: Vec<Selection>,
-    /// The hub's decoders, which the owner keeps current.
-    pub decoders: Decoders,
+    /// The owner keeps them current.
+    pub definitions: Arc<Definitions>,
 }
 
 impl FleetTable {
@@ -68,13 +69,13 @@ impl FleetTable {
         let mut columns = Vec::new();
         let values = &mut self.caches[usize::from(!measurements.is_empty())];
         if !wanted.is_empty() {
-            columns = values.prepare(reader, &wanted, &self.decoders);
+            columns = values.prepare(reader, &wanted, &self.definitions.decoders);
             page.is_complete =
                 Self::read_values(values, reader, &mut selection, &columns, may_continue)?;
         }
         if query.lists_fields {
             for member in selection.sample(SAMPLED_DEVICES) {
-                for (name, numbers) in recent_numbers(reader, member, &self.decoders)? {
+                for (name, numbers) in recent_numbers(reader, member, &self.definitions)? {
                     page.add_field(
                         name,
                         FleetField {
@@ -85,11 +86,13 @@ impl FleetTable {
                 }
             }
         }
+        let fields = &columns[..query.fields.len()];
+        let former = values.former_messages(reader, &selection, fields, &self.definitions)?;
         page.rows = Self::rows(
             values,
             query,
             &columns,
-            &selection,
+            (&selection, &former),
             &count_alarms(reader, query)?,
         );
         add_labels(reader, &mut page.rows)?;
@@ -144,7 +147,7 @@ impl FleetTable {
         let selection = self.take_selection(reader, query, now)?;
         let mut varying = BTreeSet::new();
         for member in selection.sample(SAMPLED_DEVICES) {
-            for (name, numbers) in recent_numbers(reader, member, &self.decoders)? {
+            for (name, numbers) in recent_numbers(reader, member, &self.definitions)? {
                 let is_monotonic = numbers.is_sorted() || numbers.iter().rev().is_sorted();
                 let has_fraction = numbers.len() < 3 && numbers.iter().any(|it| it.fract() != 0.0);
                 varying.extend((!is_monotonic || has_fraction).then_some(name));
@@ -214,12 +217,13 @@ impl FleetTable {
         Ok(true)
     }
 
-    /// Returns a row for each sensor that has a reading, and one for each device without any.
+    /// Returns a row for each sensor that has a reading, and one for each device without any. The fields of the
+    /// `former` messages are left out.
     fn rows(
         values: &LatestCache,
         query: &FleetQuery,
         columns: &[usize],
-        selection: &Selection,
+        (selection, former): (&Selection, &BTreeSet<SequenceNumber>),
         alarms: &AlarmCounts,
     ) -> SortedPage<SensorRow> {
         let measurements = &columns[query.fields.len()..];
@@ -227,12 +231,13 @@ impl FleetTable {
             member.shows(cell.generation, cell.arrived_at) && cell.time >= member.visible_since
         };
         let cell = |member: &Member, sensor: &str, index: usize| {
-            let sensor = if index < query.fields.len() {
-                ""
-            } else {
-                sensor
+            let (row, column) = (values.row(&member.id)?, *columns.get(index)?);
+            let found = match index < query.fields.len() {
+                true => row
+                    .cell("", column)
+                    .filter(|it| !former.contains(&it.sequence)),
+                false => row.cell(sensor, column),
             };
-            let found = values.row(&member.id)?.cell(sensor, *columns.get(index)?);
             found.filter(|cell| is_current(member, cell))
         };
         let last_message_at = |member: &Member| {
@@ -348,12 +353,13 @@ fn add_labels(reader: &Reader, page: &mut SortedPage<SensorRow>) -> Result<(), P
 fn recent_numbers(
     reader: &Reader,
     member: &Member,
-    decoders: &Decoders,
+    definitions: &Definitions,
 ) -> Result<BTreeMap<String, Vec<f64>>, PartitionError> {
     let mut all = BTreeMap::<String, Vec<f64>>::new();
     for (at, record) in reader.recent_messages(&member.id, SAMPLED_MESSAGES)? {
         if member.shows(record.generation(), at)
-            && let Ok(fields) = Fields::of(&record, decoders)
+            && !definitions.has_reading_before(member.visible_since, &record, at)
+            && let Ok(fields) = Fields::of(&record, &definitions.decoders)
         {
             for (name, value) in fields.with_placeholder().to_columns() {
                 all.entry(name).or_default().extend(number_in(&value));

@@ -8,7 +8,7 @@ use roost_model::body::{Decoders, decoded_size};
 use roost_model::document::HistorySettings;
 use roost_model::event::EventKind;
 use roost_model::query::Program;
-use roost_model::telemetry::{DeviceReadings, EventQuery, ReadingQuery, Report, SensorReading};
+use roost_model::telemetry::{DeviceReadings, EventQuery, ReadingQuery, Report};
 use roost_model::twin::TwinSection;
 use roost_model::{
     ByteSize, DeviceId, Identity, Record, SequenceNumber, StoredBatch, Timestamp, partition_of,
@@ -43,6 +43,7 @@ pub struct ReportRun {
     /// The number of the hub's partitions.
     partitions: u16,
     gaps: Gaps,
+    handovers_since: Timestamp,
     query: ReadingQuery,
     condition: Option<Program>,
     messages: MessageReader,
@@ -105,6 +106,7 @@ impl ReportRun {
             reader: reader.clone(),
             partitions,
             gaps,
+            handovers_since: reader.handovers_since()?,
             condition,
             messages: MessageReader::of_measurement(&query.measurement, decoders),
             needed: query.needed_times(),
@@ -204,11 +206,14 @@ impl ReportRun {
         if matches!(sender, Sender::Unselected) || !is_own && !self.query.customers.is_empty() {
             return Ok(());
         }
-        let message = self.messages.read(record, at);
+        let since = match sender {
+            Sender::Selected(_, since, _) => *since,
+            Sender::Unselected | Sender::Deleted => Timestamp::NEVER,
+        };
+        let message = self.messages.read(record, at).taken_since(since);
         let found = message.measure(&self.query.measurement);
         match sender {
-            Sender::Selected(_, since, readings) if is_own => {
-                let found = found.map(|all| taken_since(all, *since));
+            Sender::Selected(.., readings) if is_own => {
                 self.readings += readings.add((&self.query, &self.needed), found, &mut self.report);
             }
             other => {
@@ -270,13 +275,10 @@ impl ReportRun {
                 let found = self
                     .messages
                     .read(&record, at)
+                    .taken_since(since)
                     .measure(&self.query.measurement)
                     .unwrap_or_default();
-                readings.add(
-                    (&self.query, &self.needed),
-                    Ok(taken_since(found, since)),
-                    &mut self.report,
-                );
+                readings.add((&self.query, &self.needed), Ok(found), &mut self.report);
             }
         }
         self.senders.insert(
@@ -335,7 +337,7 @@ impl ReportRun {
     fn select(&self, row: &TwinRow<'_>) -> Sender {
         let is_selected = self.condition.as_ref().is_none_or(|it| row.matches(it));
         let Some(since) = row
-            .visible_since(self.query.customers.get())
+            .visible_since(self.query.customers.get(), self.handovers_since)
             .filter(|_| is_selected)
         else {
             return Sender::Unselected;
@@ -395,10 +397,4 @@ impl ReportRun {
         }
         Ok(events)
     }
-}
-
-/// Drops the readings that a device has buffered since before its handover.
-fn taken_since(mut readings: Vec<SensorReading>, since: Timestamp) -> Vec<SensorReading> {
-    readings.retain(|it| it.time >= since);
-    readings
 }

@@ -69,6 +69,7 @@ fn apply_each(
     context.hub = batch.hub;
     if is_admitted && batch.operations.iter().any(Operation::changes_hub) {
         context.follow_clock()?;
+        context.start_recording_handovers()?;
     }
     let results = batch
         .operations

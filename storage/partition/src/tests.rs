@@ -15,6 +15,7 @@ mod feedback;
 mod files;
 mod gateways;
 mod generations;
+mod handovers;
 mod history;
 mod hub_events;
 mod hubs;

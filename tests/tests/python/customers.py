@@ -283,6 +283,50 @@ class Customers(unittest.TestCase):
         self.tag("moved", customerSince="2020-01-01")
         self.assertEqual(count(), 12)
 
+    def test_a_handover_hides_the_readings_that_the_device_has_buffered_and_raises_no_alarm_on_them(self):
+        self.hub.call("PUT", "/devices/late", {})
+        self.hub.call("PUT", "/devices/late/modules/m", {})
+        self.tag("late", customer="lender")
+        rules = {
+            "field": {"raiseWhen": "$body.t > 50"},
+            "window": {"raiseWhen": "max('t', '1h') > 50"},
+            "timed": {"raiseWhen": "$body.u > 50", "timeFrom": "$body.ts"},
+        }
+        for name, rule in rules.items():
+            self.hub.call("PUT", f"/alarms/rules/{name}", rule | {"targetCondition": "deviceId = 'late'"})
+            self.addCleanup(self.hub.call, "DELETE", f"/alarms/rules/{name}")
+        buffered_at = time.time() - 60
+        self.tag("late", customer="borrower")
+        borrower = self.caller("borrower")
+        self.send("late", t=7654.5, secret=7654.5, at=buffered_at)
+        self.assertNotIn("7654", str(self.responses(borrower, READS, "late")))
+        self.assertIn("7654", str(self.hub.call("GET", "/devices/late/telemetry")))
+
+        self.send("late", u=7654.5, ts=buffered_at)
+        self.hub.call("POST", "/devices/late/messages/events", {"t": 61, "u": 62, "ts": time.time() + 1})
+        self.await_alarms("late", 4)
+        self.assertNotIn("7654", str(self.alarms("late") + self.alarms("late", "/alarms/history")))
+        self.assertEqual(borrower.call("GET", "/devices/late/telemetry/latest")["fields"]["t"]["value"], 61)
+
+    def test_a_handover_makes_the_queued_messages_expire_and_another_change_does_not(self):
+        def send(caller):
+            caller.call("POST", "/devices/queued/messages/devicebound", {"open": True})
+
+        def counts():
+            return [self.cluster.run("c2d", it, "queued", "--json").count("\n") for it in ("list", "dead-letters")]
+
+        self.hub.call("PUT", "/devices/queued", {})
+        send(self.hub)
+        self.tag("queued", customer="sender")
+        send(self.caller("sender"))
+        self.tag("queued", customer="sender", site="north")
+        self.assertEqual(counts(), [2, 0])
+        self.tag("queued", customer="heir")
+        self.assertEqual(self.hub.request("GET", "/devices/queued/messages/devicebound").status_code, 204)
+        self.assertEqual(counts(), [0, 2])
+        send(self.caller("heir"))
+        self.assertEqual(self.hub.request("GET", "/devices/queued/messages/devicebound").status_code, 200)
+
     def test_a_new_device_does_not_show_the_history_of_an_earlier_one_with_its_id(self):
         self.add("reused", "first", 7654.5, earlier=1)
         self.hub.call("DELETE", "/devices/reused", If_Match="*")

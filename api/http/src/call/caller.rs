@@ -60,7 +60,7 @@ impl Caller {
         {
             Some(((id, _), _)) => Err(Refusal::new(
                 ErrorCode::DeviceNotFound,
-                format!("{id} has changed hands"),
+                format!("{id} was handed over"),
             )),
             None => Ok(()),
         }

@@ -2,9 +2,11 @@
 
 use std::ops::Range;
 
+use roost_edge::Principal;
 use roost_model::customer::{Customers, READING_ACTIONS};
 use roost_model::event::EventKind;
 use roost_model::{Action, Timestamp};
+use roost_service::HistoryRange;
 
 use super::Call;
 use crate::error::ApiError;
@@ -16,25 +18,30 @@ impl Call {
         self.principal.as_ref()?.customers()
     }
 
-    /// Returns the part of `times` in which the caller may see the history of the device in the path.
-    pub(crate) fn visible_times(&self, times: Range<Timestamp>) -> Range<Timestamp> {
-        let start = self
+    /// Returns `times` with the limit on the history that the caller may see of the device in the path.
+    pub(crate) fn history_range(&self, times: Range<Timestamp>) -> HistoryRange {
+        let handover = self
             .own
             .values()
             .map(|it| it.since)
-            .fold(times.start, Timestamp::max);
-        start..times.end.max(start)
+            .max()
+            .unwrap_or_default();
+        HistoryRange { times, handover }
+    }
+
+    /// Returns the caller, if the request is limited to customers.
+    pub(crate) fn limited_caller(&self) -> Option<&Principal> {
+        self.principal
+            .as_ref()
+            .filter(|it| it.customers().is_some())
     }
 
     /// Refuses a limited request. `cause` completes the error's sentence.
     pub(crate) fn require_whole_hub(&self, cause: &str) -> Result<(), ApiError> {
-        let limited = self
-            .principal
-            .as_ref()
-            .filter(|it| it.customers().is_some());
-        limited
-            .and_then(|it| it.beyond_customers(cause))
-            .map_or(Ok(()), |refusal| Err(refusal.into()))
+        let refusal = self
+            .limited_caller()
+            .and_then(|it| it.beyond_customers(cause));
+        refusal.map_or(Ok(()), |refusal| Err(refusal.into()))
     }
 
     /// Refuses a limited request for other events than telemetry. The event that ends an alarm at a handover, for example,

@@ -13,11 +13,7 @@ pub(super) fn handle(
     mut call: Call,
     route: &'static Route,
 ) -> LocalBoxFuture<'static, HandlerResult> {
-    let limited = call
-        .principal
-        .as_ref()
-        .filter(|it| it.customers().is_some());
-    let Some(name) = limited.map(Principal::to_string) else {
+    let Some(name) = call.limited_caller().map(Principal::to_string) else {
         return (route.handler)(call);
     };
     Box::pin(async move {

@@ -21,6 +21,7 @@ use tokio::time::timeout;
 
 use super::AlarmsExt as _;
 use crate::customers::CustomersExt as _;
+use crate::error::invalid;
 
 /// How long the search for the deleted devices of mutes may take.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -284,8 +285,4 @@ async fn change_mutes(
         change(&mut mutes).map(|()| Some(mutes))
     });
     Ok(Box::pin(update).await?.unwrap_or_default().last_id)
-}
-
-fn invalid(reason: impl ToString) -> HubError {
-    HubError::new(ErrorCode::ArgumentInvalid, reason.to_string())
 }

@@ -12,9 +12,10 @@ use roost_model::job::{
 use roost_model::limits::{MAX_JOB_DEVICE_IDS, MAX_JOB_FILES};
 use roost_model::query::{Program, QueryText, Source};
 use roost_model::twin::TwinUpdate;
-use roost_model::{ErrorCode, Generation, Patch, Timestamp, TwinRef};
+use roost_model::{Generation, Patch, Timestamp, TwinRef};
 
 use super::JobsExt as _;
+use crate::error::invalid;
 use crate::files::FilesExt as _;
 
 /// The default time limit of a job.
@@ -202,8 +203,4 @@ async fn find_files(hub: &HubClient, template: &str) -> Result<Vec<JobFile>, Hub
         });
     }
     Ok(files)
-}
-
-fn invalid(reason: impl std::fmt::Display) -> HubError {
-    HubError::new(ErrorCode::ArgumentInvalid, reason.to_string())
 }

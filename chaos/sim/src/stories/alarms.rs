@@ -4,7 +4,8 @@ use roost_actors::HubClient;
 use roost_model::alarm::Severity;
 use roost_model::document::{AlarmRule, AlarmRuleSpec, AlarmTrigger, ValueTrigger};
 use roost_model::event::EventKind;
-use roost_model::{Event, Precondition};
+use roost_model::{Event, Precondition, Timestamp};
+use roost_service::HistoryRange;
 use roost_service::prelude::*;
 use tokio::time::sleep;
 
@@ -16,7 +17,10 @@ async fn operations(hub: HubClient, count: usize) -> Vec<String> {
         let mut query = hub
             .history_queries(
                 &device(),
-                roost_model::Timestamp::NEVER..roost_model::Timestamp::MAX,
+                HistoryRange {
+                    times: Timestamp::NEVER..Timestamp::MAX,
+                    handover: Timestamp::NEVER,
+                },
             )
             .await
             .unwrap()

@@ -240,16 +240,17 @@ impl ValueConditions {
         if let Some(measurement) = &self.measurement {
             return self.judge_readings(reading, twin, measurement, visit);
         }
+        let is_recent = |it: &Verdict| it.time.is_none_or(|time| time >= reading.since);
         if !self.tests_every_item {
             let item = Item::whole(reading);
-            if let Some(verdict) = self.verdict(&item, twin) {
+            if let Some(verdict) = self.verdict(&item, twin).filter(is_recent) {
                 visit(&item, verdict);
             }
             return;
         }
         let items = Item::all_of(reading, self.tested_inputs(), self.inputs());
         let mut verdicts = Vec::from_iter(items.into_iter().filter_map(|item| {
-            let verdict = self.verdict(&item, twin)?;
+            let verdict = self.verdict(&item, twin).filter(is_recent)?;
             Some((verdict.time, item, verdict))
         }));
         verdicts.sort_by_key(|(time, ..)| time.unwrap_or(Timestamp::MAX));

@@ -43,6 +43,8 @@ pub struct Reading<'a> {
     payload: Payload<'a>,
     decoders: &'a Decoders,
     pub(super) enqueued_at: Timestamp,
+    /// Readings with an earlier time are left out.
+    pub(super) since: Timestamp,
     /// Whether it is a gateway's notice.
     pub(super) is_notice: bool,
     /// The members of the body that the rules read, if they were parsed in advance.
@@ -113,6 +115,7 @@ impl MessageReader {
             decoders: &self.decoders,
             is_notice: payload.is_notice(),
             enqueued_at,
+            since: Timestamp::NEVER,
             is_simple: is_simple && members.is_some(),
             members,
             message: OnceCell::new(),
@@ -124,6 +127,12 @@ impl MessageReader {
 }
 
 impl<'a> Reading<'a> {
+    /// Leaves out the readings that the device has buffered since before its handover.
+    #[must_use]
+    pub fn taken_since(self, since: Timestamp) -> Self {
+        Self { since, ..self }
+    }
+
     /// Returns the message's first fields, as a condition would write them.
     pub(super) fn field_names(&self) -> Vec<String> {
         let Some(fields) = self.fields() else {
@@ -199,12 +208,10 @@ impl<'a> Reading<'a> {
             _ if measurement.may_read(&self.payload) => self.decoded().as_ref()?.body(),
             _ => return Ok(Vec::new()),
         };
-        Ok(measurement.read(&Envelope::new(
-            self.record,
-            self.payload,
-            body,
-            self.enqueued_at,
-        )))
+        let message = Envelope::new(self.record, self.payload, body, self.enqueued_at);
+        let mut readings = measurement.read(&message);
+        readings.retain(|it| it.time >= self.since);
+        Ok(readings)
     }
 
     /// Returns the name that a field has for the sender.

@@ -33,7 +33,10 @@ pub use self::source::Source;
 pub use self::warnings::PreviewWarning;
 use crate::body::Decoders;
 use crate::etag::ETag;
+use crate::event::Record;
 use crate::level::Level;
+use crate::telemetry::Fields;
+use crate::time::Timestamp;
 
 /// Captures a part of a topic or of a key, or a position in an array, as the name of a sensor.
 const SENSOR_PLACEHOLDER: &str = "{sensor}";
@@ -57,6 +60,39 @@ pub struct Measurement {
 pub struct Definitions {
     pub decoders: Decoders,
     pub measurements: BTreeMap<String, Measurement>,
+}
+
+impl Definitions {
+    /// Returns whether a message has a reading from before a handover. The next customer must not see its body.
+    pub fn has_reading_before(&self, handover: Timestamp, record: &Record, at: Timestamp) -> bool {
+        !handover.is_never() && self.own_times(record, at).iter().any(|it| *it < handover)
+    }
+
+    /// Returns whether a message has readings with their own times, and all of them precede a handover.
+    pub fn is_buffered_before(&self, handover: Timestamp, record: &Record, at: Timestamp) -> bool {
+        !handover.is_never()
+            && self
+                .own_times(record, at)
+                .iter()
+                .max()
+                .is_some_and(|it| *it < handover)
+    }
+
+    fn own_times(&self, record: &Record, at: Timestamp) -> Vec<Timestamp> {
+        let mut timed = self
+            .measurements
+            .values()
+            .filter(|it| it.has_times())
+            .peekable();
+        let Some(Ok(fields)) = timed.peek().map(|_| Fields::of(record, &self.decoders)) else {
+            return Vec::new();
+        };
+        let readings = timed.flat_map(|it| it.extract(record, &fields, at));
+        readings
+            .filter(|it| it.clock.is_own())
+            .map(|it| it.time)
+            .collect()
+    }
 }
 
 // A valid definition has no NaN.

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bincode::{Decode, Encode};
 use ring::digest::{SHA256, digest};
 
-use crate::codec;
+use crate::codec::{self, Extension};
 use crate::event::{Record, SystemProperty, identity_key};
 use crate::id::{DeviceId, Generation, Identity, PartitionId};
 use crate::sequence::SequenceNumber;
@@ -22,6 +22,8 @@ pub struct EventQuery {
     identity: Option<(Vec<u8>, Generation)>,
     /// Names of sources, such as `Telemetry`. An empty list matches all.
     pub sources: Vec<String>,
+    /// For a customer: the time of the handover. Messages with earlier readings are left out.
+    pub handover: Extension<Timestamp>,
     /// The range of enqueue times to select.
     pub times: Range<Timestamp>,
     /// The range to scan. A replica responds only after it has applied the whole range.
@@ -53,6 +55,7 @@ impl EventQuery {
             devices,
             identity: None,
             sources: Vec::new(),
+            handover: Extension::default(),
             times: Timestamp::NEVER..Timestamp::MAX,
             sequences: SequenceNumber::FIRST..end,
             newest_first: true,

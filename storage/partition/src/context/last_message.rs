@@ -109,6 +109,9 @@ impl Context<'_> {
         &mut self,
         end: SequenceNumber,
     ) -> Result<(), PartitionError> {
+        if !self.rules.records_deleted_devices {
+            return Ok(());
+        }
         let [from, to] = [SequenceNumber::FIRST, end.next()]
             .map(|next| entry::suffix(&DeletedDevice::key(next, "")));
         let rows: Vec<_> = self

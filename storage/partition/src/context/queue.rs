@@ -251,6 +251,21 @@ impl Context<'_> {
         Ok(())
     }
 
+    /// Makes an identity's queued messages expire now. One that a receiver holds can still be completed.
+    pub(crate) fn expire_queue(&mut self, identity: &Identity) -> Result<(), PartitionError> {
+        let mut queue = Queue::open(self, identity)?;
+        if queue.header.depth > 0 {
+            let messages: Vec<_> = queue.messages(self).collect::<Result<_, _>>()?;
+            for (sequence, mut message) in messages {
+                queue.unlink_message(self, sequence, &message);
+                message.expires_at = message.expires_at.min(self.at);
+                queue.insert(self, sequence, &message);
+            }
+        }
+        queue.close(self);
+        Ok(())
+    }
+
     /// Returns whether an identity has neither queued messages nor dead letters.
     pub(crate) fn is_queue_empty(&self, identity: &Identity) -> Result<bool, PartitionError> {
         let queue = Queue::open(self, identity)?;

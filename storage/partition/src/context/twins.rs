@@ -1,9 +1,8 @@
 //! Reads and writes twins while log entries are applied.
 
-use roost_model::customer::{CUSTOMER_TAG, SINCE_TAG};
 use roost_model::kv::ForkPoint;
 use roost_model::routing::TwinUse;
-use roost_model::{Identity, Timestamp, Twin, TwinRef, TwinSection, TwinUpdate, identity_key};
+use roost_model::{Identity, Twin, TwinRef, identity_key};
 
 use super::Context;
 use crate::change_feed::Change;
@@ -31,39 +30,6 @@ impl Context<'_> {
             return Ok(twin.with_etag(fork.etag));
         }
         Ok(twin)
-    }
-
-    /// Returns the update to apply in place of `update`, if a [handover](TwinUpdate::with_handover) needs another.
-    pub(crate) fn with_handover(
-        &self,
-        identity: &Identity,
-        (update, old): (&TwinUpdate, &TwinRef<'_>),
-        may_backdate: bool,
-    ) -> Option<TwinUpdate> {
-        if !self.rules.records_handovers || identity.is_module() {
-            return None;
-        }
-        update.with_handover(
-            old.section(TwinSection::Tags),
-            self.handover_time(),
-            may_backdate,
-        )
-    }
-
-    /// Returns a time that follows all events so far, also those of this millisecond.
-    pub(crate) fn handover_time(&self) -> Timestamp {
-        Timestamp(self.at.max(self.row.last_enqueued_at).0 + 1)
-    }
-
-    /// Records that the partition has history of a customer whom no twin names any more, if this twin had one.
-    pub(crate) fn record_deleted_twin(&mut self, identity: &Identity, twin: &TwinRef<'_>) {
-        let has_tag = |name| twin.section(TwinSection::Tags).get(name).is_some();
-        if self.rules.records_handovers
-            && !identity.is_module()
-            && (has_tag(CUSTOMER_TAG) || has_tag(SINCE_TAG))
-        {
-            self.put_entry(&entry::deleted_customer_key(), &());
-        }
     }
 
     pub(crate) fn put_twin(

@@ -37,7 +37,7 @@ pub(super) struct Row {
 pub(super) struct Cell {
     pub(super) sensor: Box<str>,
     pub(super) column: usize,
-    sequence: SequenceNumber,
+    pub(super) sequence: SequenceNumber,
     pub(super) arrived_at: Timestamp,
     pub(super) generation: Generation,
     /// That of the reading. The newest one wins, and then the last to arrive.

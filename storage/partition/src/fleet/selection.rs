@@ -25,6 +25,7 @@ pub(super) struct Selection {
     pub(super) condition: String,
     program: Option<Program>,
     customers: Option<Customers>,
+    handovers_since: Timestamp,
     scanned_at: Timestamp,
     feed: ChangeFeed,
     pub(super) members: BTreeMap<DeviceId, Member>,
@@ -64,6 +65,7 @@ impl Selection {
                 .compile()
                 .map_err(|error| PartitionError::row("query", error))?,
             customers: query.customers.get().cloned(),
+            handovers_since: reader.handovers_since()?,
             scanned_at: now,
             feed: reader.follow_changes(false),
             members: BTreeMap::new(),
@@ -77,14 +79,10 @@ impl Selection {
             members.extend(found);
         }
         selection.members = members.into_iter().map(|it| (it.id.clone(), it)).collect();
-        let devices = match query.customers.get() {
-            Some(customers) => reader
-                .own_devices(customers, &query.devices)?
-                .into_keys()
-                .collect(),
-            None => query.devices.clone(),
-        };
-        selection.read(reader, devices.into_iter().map(Identity::device).collect())?;
+        selection.read(
+            reader,
+            reader.candidates(query.customers.get(), &query.devices)?,
+        )?;
         Ok(selection)
     }
 
@@ -120,7 +118,7 @@ impl Selection {
     fn member(&self, row: &TwinRow<'_>) -> Option<Member> {
         let is_selected =
             !row.identity().is_module() && self.program.as_ref().is_none_or(|it| row.matches(it));
-        let visible_since = row.visible_since(self.customers.as_ref())?;
+        let visible_since = row.visible_since(self.customers.as_ref(), self.handovers_since)?;
         is_selected.then(|| Member {
             visible_since,
             id: row.identity().device.clone(),

@@ -3,15 +3,16 @@
 //! Only a query advances the cache. It reads the events since the last query, newest first, and parses a message only if
 //! it could replace a value. Of a long range it reads only the end, and looks up quiet devices in the index.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};
 
 use roost_model::body::{Decoders, decoded_size};
 use roost_model::event::EventKind;
-use roost_model::telemetry::FleetQuery;
+use roost_model::telemetry::{Definitions, FleetQuery, Measurement};
 use roost_model::{DeviceId, SequenceNumber, Timestamp};
 
 use super::row::{Column, Row};
+use super::selection::Selection;
 use crate::error::PartitionError;
 use crate::reader::Reader;
 use crate::table::identity;
@@ -199,6 +200,42 @@ impl LatestCache {
         )?;
         row.messages = u64::MAX;
         Ok(())
+    }
+
+    /// Returns the messages that give these `fields` their values, but have readings from before their device's handover.
+    pub(super) fn former_messages(
+        &self,
+        reader: &Reader,
+        selection: &Selection,
+        fields: &[usize],
+        definitions: &Definitions,
+    ) -> Result<BTreeSet<SequenceNumber>, PartitionError> {
+        let mut former = BTreeSet::new();
+        let has_times = definitions
+            .measurements
+            .values()
+            .any(Measurement::has_times);
+        for member in selection
+            .senders()
+            .filter(|it| has_times && !it.visible_since.is_never())
+        {
+            let cells = fields
+                .iter()
+                .filter_map(|it| self.row(&member.id)?.cell("", *it));
+            for sequence in BTreeSet::from_iter(cells.map(|it| it.sequence)) {
+                let batches = reader.events(sequence, 1, STEP_BYTES)?;
+                let is_own = batches.iter().any(|batch| {
+                    let (at, mut events) = (batch.header.enqueued_at, batch.into_iter().flatten());
+                    events
+                        .find(|it| it.0 == sequence)
+                        .is_some_and(|(_, record)| {
+                            !definitions.has_reading_before(member.visible_since, &record, at)
+                        })
+                });
+                former.extend((!is_own).then_some(sequence));
+            }
+        }
+        Ok(former)
     }
 
     pub(super) fn has_measurements(&self) -> bool {

@@ -1,6 +1,5 @@
 //! Creates or updates an identity: one line of a bulk call or import.
 
-use roost_model::twin::{TwinLimits, TwinUpdate};
 use roost_model::{Generation, IdentityRecord, Precondition, Twin, TwinRef};
 
 use super::create_identity::{CreateIdentity, NewIdentity, RegistryLimits};
@@ -8,7 +7,6 @@ use super::imported_twin::{ImportedTwin, Prepared, check_etag};
 use super::omitted_fields::OmittedFields;
 use super::update_identity::{UpdateIdentity, Updated};
 use crate::context::{Context, Stop};
-use crate::table::entry::deleted_customer_key;
 
 /// Writes an identity and its twin atomically. Has the outcomes and rejections of [`CreateIdentity`] or
 /// [`UpdateIdentity`], plus [`crate::Rejection::TwinChanged`] and [`crate::Rejection::TwinTooLarge`].
@@ -59,27 +57,13 @@ impl PutIdentity {
         omitted: OmittedFields,
         context: &mut Context<'_>,
     ) -> Result<IdentityPut, Stop> {
-        let mut twin = self.twin.take();
+        let twin = self.twin.take();
         let creates = match self.mode {
             PutMode::Create => true,
             PutMode::Update => false,
             PutMode::CreateOrUpdate => !context.has_identity(&self.draft.identity)?,
         };
         if creates {
-            // A device that returns with its generation has its old history, whose last owner the restored tags need not name.
-            if generation.is_some()
-                && !self.draft.identity.is_module()
-                && context.entry::<()>(&deleted_customer_key())?.is_some()
-            {
-                let twin = twin.get_or_insert_with(|| ImportedTwin {
-                    precondition: Precondition::None,
-                    update: TwinUpdate::default(),
-                    limits: TwinLimits::default(),
-                });
-                twin.update = twin.update.with_handover_at(context.handover_time());
-                // A twin whose tags are at their limit must still be restored.
-                twin.limits.tags = twin.limits.tags.saturating_add(64);
-            }
             return self.create(twin.as_ref(), generation, context);
         }
         let before = match &twin {
@@ -107,6 +91,8 @@ impl PutIdentity {
         }
         let mut updated = self.update(omitted, context)?;
         if let Some(prepared) = prepared {
+            let twins = [&before.view(), &prepared.view()];
+            context.expire_former_messages(&updated.record.identity, twins)?;
             updated.desired = prepared.store(&updated.record, context)?;
         }
         Ok(IdentityPut::Updated(Box::new(updated)))

@@ -9,14 +9,21 @@
 //! existing identity.
 
 use roost_model::kv::Keyspace;
-use roost_model::{ETag, Generation, Identity, IdentityRecord, Timestamp, identity_key};
+use roost_model::twin::{TwinLimits, TwinUpdate};
+use roost_model::{
+    ETag, Generation, Identity, IdentityRecord, Precondition, Timestamp, identity_key,
+};
 
 use super::edge::runtime_modules;
+use super::imported_twin::ImportedTwin;
 use super::omitted_fields::OmittedFields;
 use super::put_identity::{IdentityPut, PutIdentity};
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
-use crate::table::entry::key_of_identity;
+use crate::table::entry::{deleted_customer_key, key_of_identity};
+
+/// The room for the tag `customerSince`, so that a twin whose tags are at their limit is still restored.
+const SINCE_TAG_BYTES: u32 = 64;
 
 /// A [`PutIdentity`] that keeps an identity's former generation.
 ///
@@ -40,8 +47,14 @@ impl RestoreIdentity {
         omitted: OmittedFields,
         context: &mut Context<'_>,
     ) -> Result<IdentityPut, Stop> {
-        let Self { put, generation } = self;
+        let Self {
+            mut put,
+            generation,
+        } = self;
         let identity = put.draft.identity.clone();
+        if generation.is_some() && !identity.is_module() && !context.has_identity(&identity)? {
+            hide_former_history(&mut put, context)?;
+        }
         let was_pending = identity.is_module() && is_pending(&identity, context)?;
         let mut added_modules = Vec::new();
         if put.draft.edge.is_some() {
@@ -66,6 +79,20 @@ impl RestoreIdentity {
         }
         Ok(result)
     }
+}
+
+/// Makes the return of a deleted device a handover, because the restored tags need not name the last owner of its history.
+fn hide_former_history(put: &mut PutIdentity, context: &Context<'_>) -> Result<(), PartitionError> {
+    if context.entry::<()>(&deleted_customer_key())?.is_some() {
+        let twin = put.twin.get_or_insert_with(|| ImportedTwin {
+            precondition: Precondition::None,
+            update: TwinUpdate::default(),
+            limits: TwinLimits::default(),
+        });
+        twin.update = twin.update.with_handover_at(context.handover_time());
+        twin.limits.tags = twin.limits.tags.saturating_add(SINCE_TAG_BYTES);
+    }
+    Ok(())
 }
 
 /// Makes a module that a deployment has just created pending, if its device is unchanged since it was restored.

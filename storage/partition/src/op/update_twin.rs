@@ -83,6 +83,7 @@ impl UpdateTwin {
             reported: None,
             at: context.at,
         };
+        context.expire_former_messages(&self.identity, [&old, &new])?;
         context.keep_past_twin(&self.identity, &twin.view())?;
         context.announce_twin_change(&record, self.replace, &notice)?;
         context.put_twin(&self.identity, &twin)?;

@@ -16,8 +16,25 @@ impl Reader {
         customers: &Customers,
         devices: &[DeviceId],
     ) -> Result<OwnDevices, PartitionError> {
+        let identities = self.candidates(Some(customers), devices)?;
+        let recorded_from = self.handovers_since()?;
+        let found = self.map_twins(&identities, |_, row| {
+            row?.ownership(customers, recorded_from)
+        })?;
+        let pairs = identities.into_iter().zip(found);
+        Ok(pairs
+            .filter_map(|(identity, own)| Some((identity.device, own?)))
+            .collect())
+    }
+
+    /// Returns `devices`, or if that is empty, the devices of the customers.
+    pub(crate) fn candidates(
+        &self,
+        customers: Option<&Customers>,
+        devices: &[DeviceId],
+    ) -> Result<Vec<Identity>, PartitionError> {
         let mut identities = Vec::from_iter(devices.iter().cloned().map(Identity::device));
-        if devices.is_empty() {
+        if let Some(customers) = customers.filter(|_| devices.is_empty()) {
             let (program, mut cursor) = (program_of(customers)?, Some(Vec::new()));
             while let Some(after) = cursor {
                 let page;
@@ -25,11 +42,7 @@ impl Reader {
                 identities.extend(page);
             }
         }
-        let found = self.map_twins(&identities, |_, row| row?.ownership(customers))?;
-        let pairs = identities.into_iter().zip(found);
-        Ok(pairs
-            .filter_map(|(identity, own)| Some((identity.device, own?)))
-            .collect())
+        Ok(identities)
     }
 
     /// Begins a search for the devices of customers, to learn which index it uses or lacks.

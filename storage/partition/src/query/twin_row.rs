@@ -3,7 +3,7 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::ops::ControlFlow;
 
-use roost_model::customer::{Customers, Ownership, handed_over_at, history_start};
+use roost_model::customer::{Customers, Ownership, SINCE_TAG, handed_over_at, history_start};
 use roost_model::document::AppliedConfiguration;
 use roost_model::query::{Lookup, Program, Source, Value};
 use roost_model::{Generation, Identity, Status, Timestamp, TwinRef, TwinSection, identity_key};
@@ -60,20 +60,35 @@ impl TwinRow<'_> {
         }
     }
 
-    /// Returns who owns the device, if it is one of these customers.
-    pub(crate) fn ownership(&self, customers: &Customers) -> Option<Ownership> {
+    /// Returns who owns the device, if it is one of these customers. `recorded_from` is [`Reader::handovers_since`].
+    pub(crate) fn ownership(
+        &self,
+        customers: &Customers,
+        recorded_from: Timestamp,
+    ) -> Option<Ownership> {
         let tags = self.twin().section(TwinSection::Tags);
+        // A restored device keeps its generation, which is derived from the time of its first creation.
+        let is_older = self.created_at().min(Timestamp(self.generation().get())) < recorded_from;
         Some(Ownership {
             customer: customers.owner(tags)?.to_owned(),
             generation: self.generation(),
             created_at: self.created_at(),
-            since: history_start(tags),
+            since: match tags.get(SINCE_TAG) {
+                None if is_older => recorded_from,
+                _ => history_start(tags),
+            },
         })
     }
 
     /// Returns the time from which a caller sees the device's history, or `None` if it is limited to other customers.
-    pub(crate) fn visible_since(&self, customers: Option<&Customers>) -> Option<Timestamp> {
-        customers.map_or(Some(Timestamp::NEVER), |it| Some(self.ownership(it)?.since))
+    pub(crate) fn visible_since(
+        &self,
+        customers: Option<&Customers>,
+        recorded_from: Timestamp,
+    ) -> Option<Timestamp> {
+        customers.map_or(Some(Timestamp::NEVER), |it| {
+            Some(self.ownership(it, recorded_from)?.since)
+        })
     }
 
     /// Returns the time before which alarm rules ignore the device's messages.

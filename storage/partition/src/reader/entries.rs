@@ -139,6 +139,12 @@ impl Reader {
         })
     }
 
+    /// Returns the time before which a device may have changed its customer without a record of that.
+    pub(crate) fn handovers_since(&self) -> Result<Timestamp, PartitionError> {
+        let stored = self.internal_entry(&entry::handovers_since_key())?;
+        Ok(stored.unwrap_or(Timestamp::MAX))
+    }
+
     /// Returns the retained-message limits, or `None` if the defaults apply.
     pub fn retained_limits(&self) -> Result<Option<RetainedLimits>, PartitionError> {
         self.internal_entry(&entry::retained_limits_key())

@@ -146,6 +146,7 @@ pub(super) fn has_later_retained(
 pub(super) fn rebuild_entries(target: &Rows, sources: &[Rows]) -> Result<(), PartitionError> {
     count_profiles(target)?;
     count_retained(target)?;
+    merge_handover_times(target, sources)?;
     let key = entry::child_index_key();
     for source in sources {
         if read::<ChildIndex>(source, &key)? != Some(ChildIndex::Complete) {
@@ -158,6 +159,22 @@ pub(super) fn rebuild_entries(target: &Rows, sources: &[Rows]) -> Result<(), Par
         &entry::suffix(&key),
         &entry::encode_internal(&ChildIndex::Complete),
     )
+}
+
+/// Gives a target the earliest time at which a source with devices has begun to record handovers. None precedes the upgrade.
+fn merge_handover_times(target: &Rows, sources: &[Rows]) -> Result<(), PartitionError> {
+    let key = entry::handovers_since_key();
+    let times = sources.iter().map(|it| read::<Timestamp>(it, &key));
+    let times = times.collect::<Result<Vec<_>, _>>()?;
+    let earliest = times.iter().flatten().filter(|it| !it.is_never()).min();
+    match earliest.or((!times.contains(&None)).then_some(&Timestamp::NEVER)) {
+        Some(time) => target.put(
+            PARTITION,
+            &entry::suffix(&key),
+            &entry::encode_internal(time),
+        ),
+        None => Ok(()),
+    }
 }
 
 fn count_profiles(target: &Rows) -> Result<(), PartitionError> {

@@ -95,7 +95,11 @@ fn of_entry(suffix: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionE
         Keyspace::Partition if key.bytes.starts_with(pending_will::DUE_PREFIX) => {
             of_identity(&entry::decode_internal::<Identity>(value)?, count)
         }
-        Keyspace::Partition if key == entry::child_index_key() => Owner::Rebuilt,
+        Keyspace::Partition
+            if key == entry::child_index_key() || key == entry::handovers_since_key() =>
+        {
+            Owner::Rebuilt
+        }
         Keyspace::Partition if key == entry::retained_limits_key() => Owner::All,
         Keyspace::Partition if key == entry::deleted_customer_key() => Owner::All,
         Keyspace::Partition if key == ForkPoint::key() || key == Gaps::key() => Owner::Source,

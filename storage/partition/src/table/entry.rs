@@ -99,6 +99,11 @@ pub(crate) fn deleted_customer_key() -> Key {
     Key::new(Keyspace::Partition, "deleted customer")
 }
 
+/// The time of the partition's first entry of level 11, or [`Timestamp::NEVER`] if it had no device until then.
+pub(crate) fn handovers_since_key() -> Key {
+    Key::new(Keyspace::Partition, "handovers since")
+}
+
 pub(crate) fn child_index_key() -> Key {
     Key::new(Keyspace::Partition, CHILD_INDEX)
 }
@@ -198,6 +203,9 @@ pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
             decode_internal::<HistoryHead>(row).map(drop)
         }
         Keyspace::Partition if key == deleted_customer_key() => decode_internal(row),
+        Keyspace::Partition if key == handovers_since_key() => {
+            decode_internal::<Timestamp>(row).map(drop)
+        }
         Keyspace::Partition if key == Gaps::key() => decode_internal::<Gaps>(row).map(drop),
         Keyspace::Partition if key == ClockSteps::key() => {
             decode_internal::<ClockSteps>(row).map(drop)

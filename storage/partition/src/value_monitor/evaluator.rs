@@ -161,7 +161,12 @@ impl Evaluator {
             sequence,
             at,
         };
-        let mut reading = self.messages.read(record, at);
+        let found = self
+            .rules
+            .read_since(device.handed_over_at, &mut self.messages, (record, at));
+        let Some(mut reading) = found else {
+            return Ok(());
+        };
         if self.rules.has_windows() {
             let mut windows = self.windows.lock();
             let states = windows.add(&message, &reading)?;

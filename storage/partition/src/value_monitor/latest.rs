@@ -170,13 +170,20 @@ impl Evaluator {
         found: &mut LastMessages,
         undecided: &mut RuleSet,
     ) -> Result<(), PartitionError> {
-        let mut reading = self.messages.read(record, at);
+        let device = self
+            .senders
+            .device(identity::device_part(record.identity_key()))?;
+        let recent = self
+            .rules
+            .read_since(device.handed_over_at, &mut self.messages, (record, at));
+        let Some(mut reading) = recent else {
+            return Ok(());
+        };
         if self.rules.has_windows() {
-            let key = identity::device_part(record.identity_key());
             let message = StoredMessage {
                 reader: &self.reader,
                 rules: &self.rules,
-                device: self.senders.device(key)?,
+                device,
                 record,
                 sequence,
                 at,

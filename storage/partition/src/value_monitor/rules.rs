@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use roost_model::alarm::{MessageReader, Severity, ValueConditions};
-use roost_model::body::Decoders;
+use roost_model::alarm::{MessageReader, Reading, Severity, ValueConditions};
 use roost_model::document::{AlarmRules, RuleGroup, RuleOptions};
 use roost_model::query::Program;
-use roost_model::{ETag, Level, Timestamp};
+use roost_model::telemetry::Definitions;
+use roost_model::{ETag, Level, Record, Timestamp};
 
 use super::rule_set::{RuleIndex, RuleSet};
 use crate::error::PartitionError;
@@ -28,7 +28,7 @@ pub(super) struct Rules {
     pub(super) skips_repeats: bool,
     /// The time of the monitor's last step, in milliseconds. `None` at a level without handovers.
     now: Option<AtomicU64>,
-    pub(super) decoders: Decoders,
+    definitions: Definitions,
     pub(super) decoders_etag: ETag,
 }
 
@@ -96,7 +96,10 @@ impl Rules {
             last_revision: rules.last_created_at,
             skips_repeats: level >= Level::V0_8 && group == RuleGroup::Plain,
             now: (level >= Level::V0_8).then(|| now.0.into()),
-            decoders: rules.compile_decoders().map_err(invalid)?,
+            definitions: Definitions {
+                decoders: rules.compile_decoders().map_err(invalid)?,
+                measurements: rules.measurements.clone(),
+            },
             decoders_etag,
         }))
     }
@@ -114,6 +117,17 @@ impl Rules {
             .as_ref()
             .map(|it| Timestamp(it.load(Ordering::Relaxed)));
         now.map_or(Timestamp::NEVER, |now| row.handed_over_at(now))
+    }
+
+    /// Reads the part of a message that is not from before its device's handover, if there is one.
+    pub(super) fn read_since<'a>(
+        &self,
+        handover: Timestamp,
+        messages: &'a mut MessageReader,
+        (record, at): (&'a Record, Timestamp),
+    ) -> Option<Reading<'a>> {
+        let is_buffered = self.definitions.is_buffered_before(handover, record, at);
+        (!is_buffered).then(|| messages.read(record, at).taken_since(handover))
     }
 
     pub(super) fn has_windows(&self) -> bool {
@@ -145,7 +159,7 @@ impl Rules {
     pub(super) fn message_reader(&self) -> MessageReader {
         ValueConditions::message_reader(
             self.all.iter().map(|rule| &rule.conditions),
-            self.decoders.clone(),
+            self.definitions.decoders.clone(),
         )
     }
 }

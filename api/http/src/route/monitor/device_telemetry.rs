@@ -131,7 +131,7 @@ async fn page(call: &Call, identity: &Identity) -> HandlerResult {
     let parameters = PageParameters::parse(&call.query)?;
     let limit = parameters.limit;
     let with_fields = call.query.flag("fields")?;
-    let times = call.visible_times(parameters.times.clone());
+    let times = call.history_range(parameters.times.clone());
     let queries = parameters.apply(call.hub().history_queries(identity, times).await?)?;
     let mut events = Vec::new();
     let mut cursor = None;
@@ -176,7 +176,7 @@ async fn page(call: &Call, identity: &Identity) -> HandlerResult {
 }
 
 async fn latest(call: &Call, identity: &Identity) -> HandlerResult {
-    let times = call.visible_times(Timestamp::NEVER..Timestamp::MAX);
+    let times = call.history_range(Timestamp::NEVER..Timestamp::MAX);
     let values = call.hub().history_latest(identity, times).await?;
     respond::document(&LatestTelemetry::from(&values))
 }
@@ -188,7 +188,7 @@ async fn series(call: &Call, identity: &Identity) -> HandlerResult {
         aggregates,
         page_events,
     } = SeriesParameters::parse(&call.query, call.edge().now())?;
-    let times = call.visible_times(times);
+    let times = call.history_range(times);
     let (series, scan, cursor) = if let Some(max_events) = page_events {
         Box::pin(series_page::read(call, identity, times, empty, max_events)).await?
     } else {

@@ -135,8 +135,8 @@ async fn read_page(call: &Call, mut selection: ReadingQuery) -> Result<ReadingPa
         .length
         .map(|_| parameters::step(&call.query))
         .transpose()?;
-    selection.times = call.visible_times(selection.times);
-    let arrivals = call.visible_times(selection.arrivals());
+    selection.times = call.history_range(selection.times).visible();
+    let arrivals = call.history_range(selection.arrivals());
     let mut queries = call
         .hub()
         .history_queries(&call.device()?, arrivals)

@@ -3,13 +3,12 @@
 //! A page can end at any event. Its oldest step may be incomplete, so that step travels in the cursor, and the next page
 //! continues it. Each point is therefore returned once, with the value that a single scan would give.
 
-use std::ops::Range;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use roost_model::document::HistorySettings;
 use roost_model::telemetry::{EventQuery, ScanSummary, Series};
-use roost_model::{ByteSize, Identity, Timestamp};
+use roost_model::{ByteSize, Identity};
+use roost_service::HistoryRange;
 use roost_service::prelude::*;
 
 use super::parameters;
@@ -24,7 +23,7 @@ const LATER_PAGE: (u32, ByteSize) = (20_000, ByteSize::mebibytes(128));
 pub(super) async fn read(
     call: &Call,
     identity: &Identity,
-    times: Range<Timestamp>,
+    times: HistoryRange,
     mut series: Series,
     max_events: u32,
 ) -> Result<(Series, ScanSummary, Option<String>), ApiError> {
