@@ -81,7 +81,7 @@ impl Selection {
         selection.members = members.into_iter().map(|it| (it.id.clone(), it)).collect();
         selection.read(
             reader,
-            reader.candidates(query.customers.get(), &query.devices)?,
+            reader.named_or_own(query.customers.get(), &query.devices)?,
         )?;
         Ok(selection)
     }

@@ -16,7 +16,7 @@ impl Reader {
         customers: &Customers,
         devices: &[DeviceId],
     ) -> Result<OwnDevices, PartitionError> {
-        let identities = self.candidates(Some(customers), devices)?;
+        let identities = self.named_or_own(Some(customers), devices)?;
         let recorded_from = self.handovers_since()?;
         let found = self.map_twins(&identities, |_, row| {
             row?.ownership(customers, recorded_from)
@@ -28,7 +28,7 @@ impl Reader {
     }
 
     /// Returns `devices`, or if that is empty, the devices of the customers.
-    pub(crate) fn candidates(
+    pub(crate) fn named_or_own(
         &self,
         customers: Option<&Customers>,
         devices: &[DeviceId],
