@@ -79,6 +79,7 @@ SECTIONS = [
     Section("alarms", "alarms and the fleet's values", 12, script("alarms.py"), "--quick"),
     Section("alarm-rules", "new rules, windows and mails", 9, script("alarm_rules.py"), "--quick"),
     Section("reports", "reports", 4, script("reports.py"), "--quick"),
+    Section("summaries", "a year of summaries", 8, script("summaries.py"), "--quick"),
     Section("customers", "customers' views", 4, script("customers.py"), "--quick"),
     Section("tokens", "tokens and the IP filter", 1, script("tokens.py"), "--quick"),
     Section("archive", "continuous backup", 3, script("archive.py"), "--quick"),

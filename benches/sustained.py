@@ -10,6 +10,7 @@ import math
 import shutil
 import subprocess
 import sys
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict, dataclass
@@ -133,6 +134,9 @@ def largest_backlog_mib(hub: DevHub) -> int | None:
 def measure(hub: DevHub, options: argparse.Namespace) -> Run:
     # The default would delete readings before they are read back.
     hub.roost("hub", "set", "retention.partition_size=1024GiB")
+    if options.keep:
+        source = {"path": "temperature", "sensor": options.keep}
+        hub.call("PUT", "/measurements/temperature", {"sources": [source], "keep": {"for": "730d"}})
     run = Run(options.name, [])
     terms = sum_of_terms(hub)
     command = [str(hub.binaries / "roost-load"), "sustained", *hub.target, "-c", str(DEVICES), "-w", str(WINDOW)]
@@ -153,6 +157,9 @@ def measure(hub: DevHub, options: argparse.Namespace) -> Run:
                 break
         else:
             raise SystemExit("roost-load has failed")
+        if options.keep:
+            print(hub.roost("measurement", "list"), file=sys.stderr)
+            print(hub.roost("report", "temperature", "--aggregate=count", "--from", time.strftime("%F", time.gmtime())), file=sys.stderr)
         if not options.no_read_back:
             hub.roost("backup", "-", output=load.stdin.fileno())
             run.missing = json.loads(load.communicate()[0])["missing"]
@@ -214,6 +221,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seconds", type=int, default=1800)
     parser.add_argument("--name", default="Roost", help="of the new run, in the table and the chart")
     parser.add_argument("--first-address", default=Roost.first_address)
+    parser.add_argument("--keep", metavar="FIELD", help="keep the temperature, with a sensor for each value of this field")
     parser.add_argument("--no-read-back", action="store_true")
     parser.add_argument("--save", type=Path, default=DATA / "sustained.json", help="the nodes' logs go beside it")
     parser.add_argument("--runs", type=Path, nargs="+", default=[], metavar="FILE", help="saved runs to show first")

@@ -46,6 +46,7 @@ mod revocation;
 mod routing;
 mod session;
 pub(crate) mod site;
+mod summaries;
 pub(crate) mod telemetry;
 pub(crate) mod term;
 mod twin_size;
@@ -101,6 +102,8 @@ struct TermState {
     alarm_surveys: value_alarms::Surveys,
     fleet: fleet::FleetCache,
     reports: readings::ReportPermits,
+    /// Held while the progress of summaries may change.
+    summarizing: tokio::sync::Mutex<()>,
     kafka: kafka::Coordinator,
     /// Held during a dry run of an alarm rule.
     alarm_dry_run: tokio::sync::Mutex<()>,
@@ -145,6 +148,7 @@ impl Leadership {
             alarm_surveys: Default::default(),
             fleet: Default::default(),
             reports: Default::default(),
+            summarizing: Default::default(),
             kafka: Default::default(),
             alarm_dry_run: Default::default(),
             key_misses: Default::default(),

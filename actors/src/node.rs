@@ -113,6 +113,8 @@ pub struct Context {
 
     /// One permit for each query over devices' events that may run at once.
     history_permits: tokio::sync::Semaphore,
+    /// Bounds the memory of the passes that summarize readings.
+    pub(crate) summary_permits: tokio::sync::Semaphore,
     pub(crate) index_reports: IndexUseReports,
     pub(crate) identity_counts: IdentityCounts,
     pub(crate) entry_credits: entry_quota::EntryCredits,
@@ -244,6 +246,7 @@ impl Context {
             feedback_cursor: AtomicU16::new(0),
             notification_cursor: AtomicU16::new(0),
             peer_cursor: AtomicUsize::new(0),
+            summary_permits: tokio::sync::Semaphore::new(2),
             history_permits: tokio::sync::Semaphore::new(history::MAX_RUNNING_QUERIES),
             index_reports: IndexUseReports::default(),
             identity_counts: IdentityCounts::default(),

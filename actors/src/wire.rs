@@ -260,6 +260,9 @@ request::requests! {
         PreviewMeasurement [53] -> [0] MeasurementPreview, AtLeader, Always;
         PreviewDecoder [58] -> [0] DecoderPreview, AtLeader, Always, roost_model::Level::V0_8;
         ComputeReport [59] -> [0] Report, AtLeader, Always, roost_model::Level::V0_8;
+        MergeSummaries [62] -> [0] (), AtLeader, Always, roost_model::Level::V0_8;
+        ReadSummaryStatus [63] -> [0] roost_partition::SummaryStatus, AtLeader, Always, roost_model::Level::V0_8;
+        ForgetSummaries [64] -> [0] u64, AtLeader, Always, roost_model::Level::V0_8;
         ReadOwnDevices [60] -> [0] OwnDevices, AtLeader, Always, roost_model::Level::V0_8;
     }
     kafka {

@@ -5,7 +5,7 @@
 //! back ends: write and read twins, send messages, call methods             ├─► ledgers ─► invariants
 //! readers: feedback, and in the end every change of every twin ────────────┘
 //! tunnels: connections through `roost tunnel` at each node to `roost agent`, with an invariant of their own
-//! alarms: sensors that cross a threshold with every reading, one of them muted, with an invariant of its own
+//! alarms: sensors that cross a threshold with every reading, one of them muted, with invariants on alarms and summaries
 //! certificates: devices that enroll and renew, and are then revoked, deleted or replaced
 //! customers: a device that is handed back and forth, whose owner sees only its own messages
 //! archive: a continuous backup, which must restore the hub's final rows

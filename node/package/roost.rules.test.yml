@@ -126,7 +126,14 @@ tests:
       - { series: 'roost_route_set_aside_total{hub="a.example",endpoint="db"}', values: 7+0x9 }
       - { series: 'roost_route_lost_total{hub="a.example",endpoint="db"}', values: 0+0x7 5 }
       - { series: 'roost_messages_lost_total{hub="a.example",recipient="session",cause="retention"}', values: _x7 5 5 }
+      - { series: 'roost_messages_lost_total{hub="b.example",recipient="measurement",cause="retention"}', values: _x7 5 5 }
     alert_rule_test:
+      - alertname: RoostSummariesIncomplete
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: { severity: critical, hub: b.example }
+            exp_annotations:
+              summary: "events of b.example were deleted before they were summarized; `roost events` names the measurements"
       - alertname: RoostSessionMessagesLost
         eval_time: 9m
         exp_alerts:

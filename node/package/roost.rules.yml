@@ -153,12 +153,21 @@ groups:
         # A counter first appears with its first loss, which `increase` does not see.
         expr: |
           sum by (hub) (
-            roost_messages_lost_total{recipient!="endpoint", cause=~"retention|damage"}
+            roost_messages_lost_total{recipient=~"session|shared", cause=~"retention|damage"}
             - (roost_messages_lost_total offset 15m or 0 * roost_messages_lost_total)
           ) > 0
         labels: { severity: critical }
         annotations:
           summary: "events of {{ $labels.hub }} were deleted before kept MQTT sessions read them; `roost events` names the sessions"
+      - alert: RoostSummariesIncomplete
+        expr: |
+          sum by (hub) (
+            roost_messages_lost_total{recipient="measurement"}
+            - (roost_messages_lost_total offset 15m or 0 * roost_messages_lost_total)
+          ) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "events of {{ $labels.hub }} were deleted before they were summarized; `roost events` names the measurements"
       - alert: RoostFilesMissing
         expr: sum by (hub) (roost_files_missing) > 0
         for: 30m

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::{
     Leadership, alarms, configurations, events, files, fleet, gateway, jobs, kafka, login, oidc,
-    partition, query, queue, readers, relays, revocation, routing, site, value_alarms,
+    partition, query, queue, readers, relays, revocation, routing, site, summaries, value_alarms,
 };
 
 /// Creates a duty's future. Called before the term's first request is served, so that it can subscribe to events
@@ -45,6 +45,8 @@ const DUTIES: &[Duty] = &[
     },
     |leader| Box::pin(restart_with_clock(leader, value_alarms::evaluate_windows)),
     |leader| Box::pin(fleet::expire_cache(leader)),
+    |leader| Box::pin(summaries::summarize_readings(leader)),
+    |leader| Box::pin(summaries::expire_summaries(leader)),
     |leader| Box::pin(kafka::expire_groups(leader)),
     |leader| Box::pin(site::coordinator::coordinate_site(leader)),
 ];

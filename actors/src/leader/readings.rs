@@ -3,12 +3,13 @@
 use roost_model::document::FormerPartitions;
 use roost_model::telemetry::Report;
 use roost_model::{ErrorCode, PartitionId, SequenceNumber, StoredBatch, Timestamp};
-use roost_partition::{Reader, ReportError, ReportRun};
+use roost_partition::{Reader, ReportError, ReportRun, SummaryProgress};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
 use super::{Leadership, ServeAtLeader};
 use crate::ask::{self, NODE_REQUEST_TIMEOUT};
+use crate::wire::entries::ReadEntries;
 use crate::wire::error::{Refused, storage_error};
 use crate::wire::events::{EventRange, ReadEvents, ReadFrom, ReadGaps};
 use crate::wire::fleet::ComputeReport;
@@ -56,7 +57,9 @@ async fn compute(leadership: &Leadership, request: ComputeReport) -> Result<Repo
     let (count, from) = (leadership.context.partition_count(), query.arrivals().start);
     let gaps = leadership.read(Reader::gaps_from_start).await?;
     let hub = (count, leadership.context.with_initial_gap(gaps));
-    let run = leadership.read(move |reader| Ok(ReportRun::new(reader, hub, query, decoders)));
+    let now = leadership.now();
+    let run =
+        leadership.read(move |reader| Ok(ReportRun::new(reader, hub, query, (decoders, now))));
     let mut run = Box::new(run.await?.map_err(refusal)?);
     for source in former.sources_of(leadership.partition(), count) {
         run = add_former_events(leadership, source, from, run).await?;
@@ -114,27 +117,54 @@ async fn add_former_events(
         NODE_REQUEST_TIMEOUT,
     ))
     .await?;
-    if context
+    let mut from = Some(ReadFrom::EnqueuedAfter(Timestamp(
+        since.0.saturating_sub(1),
+    )));
+    if let Some(progress) =
+        Box::pin(former_progress(leadership, partition, run.summary_id())).await?
+    {
+        from = (progress.next < end).then_some(ReadFrom::Sequence(progress.next));
+        run.note_progress(progress);
+    } else if context
         .with_initial_gap(gaps)
         .has_events_before(info.begin_sequence.min(end))
     {
         let first = oldest.first().map(|batch| batch.header.enqueued_at);
         run.note_expiry(first.or(info.last_enqueued_at).unwrap_or_default());
     }
-    let mut from = Some(ReadFrom::EnqueuedAfter(Timestamp(
-        since.0.saturating_sub(1),
-    )));
     while let Some(start) = from {
         let (batches, next, _) = Box::pin(read(start, PAGE_EVENTS)).await?;
         from = (next < end && !batches.is_empty()).then_some(ReadFrom::Sequence(next));
         let add = move |run: &mut ReportRun| {
             batches
                 .iter()
-                .try_for_each(|batch| run.add_former(batch, end))
+                .try_for_each(|batch| run.add_former(batch, (partition, end)))
         };
         ((), run) = step(leadership, run, add).await?;
     }
     Ok(run)
+}
+
+/// Returns how far another partition has summarized its events, if a report uses the summaries with this id.
+async fn former_progress(
+    leadership: &Leadership,
+    partition: PartitionId,
+    id: Option<Timestamp>,
+) -> Result<Option<SummaryProgress>, Refused> {
+    let Some(id) = id else { return Ok(None) };
+    let request = ReadEntries(vec![SummaryProgress::key(id)]);
+    let mut found = ask::try_leader(
+        &leadership.context,
+        partition,
+        request,
+        NODE_REQUEST_TIMEOUT,
+    )
+    .await?;
+    let stored = found
+        .pop()
+        .flatten()
+        .map(|it| SummaryProgress::decode(&it.value));
+    stored.transpose().map_err(storage_error)
 }
 
 async fn step<T: Send + 'static>(

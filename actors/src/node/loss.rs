@@ -14,6 +14,8 @@ pub enum Recipient<'a> {
     Session(&'a Identity),
     /// The shared subscription with this filter.
     SharedSubscription(&'a str),
+    /// The summaries of this measurement.
+    Measurement(&'a str),
 }
 
 /// Messages that were lost together.
@@ -39,6 +41,7 @@ impl Context {
             Recipient::Endpoint(name) => ("endpoint", operation.with("endpoint", name)),
             Recipient::Session(identity) => ("session", operation.of(identity)),
             Recipient::SharedSubscription(filter) => ("shared", operation.with("filter", filter)),
+            Recipient::Measurement(name) => ("measurement", operation.with("measurement", name)),
         };
         counter!("roost_messages_lost_total", "hub" => self.hub.label(), "recipient" => kind, "cause" => loss.cause)
             .increment(loss.count);

@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use metrics::{
-    Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+    Gauge, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
 use roost_cluster::Hub;
+use roost_model::PartitionId;
 use roost_partition::{QueryPlan, QueueStatistics};
 
 /// Registers each metric's unit and description, which the metrics endpoint shows in its HELP lines.
@@ -119,6 +120,11 @@ fn describe_device_actors() {
 }
 
 fn describe_requests() {
+    describe_gauge!(
+        "roost_summary_lag_seconds",
+        Unit::Seconds,
+        "the age of the oldest event that a kept measurement has not summarized"
+    );
     describe_counter!(
         "roost_history_queries_total",
         Unit::Count,
@@ -203,6 +209,28 @@ pub(crate) fn history_scanned(hub: &Hub, scan: &roost_model::telemetry::ScanSumm
     };
     counter!("roost_history_queries_total", "hub" => hub.label(), "result" => result).increment(1);
     counter!("roost_history_read_bytes_total", "hub" => hub.label()).increment(scan.bytes);
+}
+
+/// How far a partition's summaries are behind. It is reset to zero on drop.
+#[derive(Debug)]
+pub(crate) struct SummaryLag(Gauge);
+
+impl SummaryLag {
+    pub(crate) fn new(hub: &Hub, partition: PartitionId) -> Self {
+        Self(
+            gauge!("roost_summary_lag_seconds", "hub" => hub.label(), "partition" => partition.to_string()),
+        )
+    }
+
+    pub(crate) fn set(&self, lag: Duration) {
+        self.0.set(lag);
+    }
+}
+
+impl Drop for SummaryLag {
+    fn drop(&mut self) {
+        self.0.set(0);
+    }
 }
 
 /// Counts an evicted reader. `reason` is `owned` or `crowded`.

@@ -60,6 +60,7 @@ pub impl HubClient {
         query.condition = QueryText::Condition(&query.condition, Source::Devices).to_stored();
         query.compile().map_err(invalid)?;
         query.devices.sort();
+        query.devices.dedup();
         let mut partitions =
             BTreeSet::from_iter(self.partitions().filter(|_| query.devices.is_empty()));
         if let Some(customers) = query.customers.get() {

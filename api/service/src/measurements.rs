@@ -1,25 +1,31 @@
 //! The definitions of measurements and decoders, and their previews.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
 
 use easy_ext::ext;
-use roost_actors::wire::fleet::{PreviewDecoder, PreviewMeasurement};
-use roost_actors::{HubClient, HubError, check_precondition};
+use roost_actors::wire::fleet::{
+    ForgetSummaries, PreviewDecoder, PreviewMeasurement, ReadSummaryStatus,
+};
+use roost_actors::{HubClient, HubError, REQUEST_TIMEOUT, ask, check_precondition};
 use roost_model::body::Decoder;
 use roost_model::document::{AlarmRules, find_measurement};
+use roost_model::duration::to_text;
 use roost_model::routing::{EndpointType, Routing};
-use roost_model::telemetry::{DecoderPreview, Measurement, MeasurementPreview, PreviewQuery};
-use roost_model::{ErrorCode, Level, Precondition};
+use roost_model::telemetry::{DecoderPreview, Keep, Measurement, MeasurementPreview, PreviewQuery};
+use roost_model::{DeviceId, ErrorCode, Level, Precondition, Timestamp};
+use roost_partition::SummaryStatus;
 
 use crate::error::invalid;
 
 const FORCE: &str = "To change them, repeat the request with --force (force=true)";
 const NEW_FIELDS: &str = "name, when, value, timeZone and [{sensor}] in sources";
 
-/// The changes that a request allows although rules or endpoints read the definition.
+/// The changes that a request allows although the definition is in use.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Consent {
-    /// Readings may change.
+    /// Readings may change, and summaries may be deleted.
     pub force: bool,
     /// The unit may change.
     pub relabel: bool,
@@ -49,7 +55,8 @@ pub impl HubClient {
             .map_err(invalid)
     }
 
-    /// Creates or replaces a measurement.
+    /// Creates or replaces a measurement, and returns it. `keep` has the period and the step of its summaries, if they are to
+    /// change.
     ///
     /// # Errors
     /// 400004 for an invalid definition or past a limit, 409000 for a change that needs `consent`, 412001 if the
@@ -57,15 +64,23 @@ pub impl HubClient {
     async fn save_measurement(
         &self,
         name: &str,
-        measurement: &Measurement,
+        (measurement, keep): (&Measurement, Option<(Duration, Option<Duration>)>),
         precondition: Precondition,
         consent: Consent,
-    ) -> Result<(), HubError> {
+    ) -> Result<Measurement, HubError> {
         self.require_level(measurement.level(), NEW_FIELDS)?;
-        change_measurement(self, name, precondition, &|rules| {
+        if keep.is_some_and(|(period, _)| !period.is_zero()) {
+            self.require_level(Level::V0_8, "kept measurements")?;
+        }
+        let saved = change_measurement(self, name, precondition, &|rules| {
             let earlier = rules.measurements.get(name).cloned();
             rules.save_measurement(name, measurement, self.now()).map_err(invalid)?;
-            let (Some(earlier), Some(readers)) = (earlier, readers_of(self, rules, name)) else {
+            let readers = readers_of(self, rules, name);
+            if let Some(keep) = keep {
+                rules.keep_measurement(name, keep, self.now()).map_err(invalid)?;
+                check_period(name, earlier.as_ref(), keep.0, consent)?;
+            }
+            let (Some(earlier), Some(readers)) = (earlier, readers) else {
                 return Ok(());
             };
             if !earlier.unit.is_empty() && earlier.unit != measurement.unit && !consent.relabel {
@@ -80,30 +95,72 @@ pub impl HubClient {
             }
             Ok(())
         })
-        .await
+        .await?;
+        find_measurement(&saved.measurements, name)
+            .cloned()
+            .map_err(invalid)
     }
 
     /// Deletes a measurement.
     ///
     /// # Errors
-    /// 404000 if it does not exist, 409000 if rules or endpoints read it, 412001 if the precondition fails.
+    /// 404000 if it does not exist, 409000 if rules or endpoints read it or its summaries need `consent`, 412001 if the
+    /// precondition fails.
     async fn delete_measurement(
         &self,
         name: &str,
         precondition: Precondition,
+        consent: Consent,
     ) -> Result<(), HubError> {
         change_measurement(self, name, precondition, &|rules| {
             find_measurement(&rules.measurements, name)
                 .map_err(|error| HubError::new(ErrorCode::GenericNotFound, error.to_string()))?;
+            let earlier = rules.measurements.remove(name);
             if let Some(readers) = readers_of(self, rules, name) {
                 return Err(conflict(format!(
                     "the measurement {name} is in use; change or delete first: {readers}"
                 )));
             }
-            rules.measurements.remove(name);
-            Ok(())
+            check_period(name, earlier.as_ref(), Duration::ZERO, consent)
         })
         .await
+        .map(drop)
+    }
+
+    /// Returns the state of a kept measurement's summaries.
+    ///
+    /// # Errors
+    /// 404000 if it is not kept, 503001 when a partition has no leader.
+    async fn summary_status(&self, name: &str) -> Result<SummaryStatus, HubError> {
+        let parts = self
+            .ask_all(ReadSummaryStatus(keep_of(self, name)?.id))
+            .await?;
+        Ok(parts
+            .into_iter()
+            .fold(SummaryStatus::default(), SummaryStatus::merge))
+    }
+
+    /// Erases the summaries of a device, which may have been deleted, and returns their number.
+    ///
+    /// # Errors
+    /// As [`MeasurementsExt::summary_status`].
+    async fn forget_summaries(
+        &self,
+        name: &str,
+        device: DeviceId,
+        times: Range<Timestamp>,
+    ) -> Result<u64, HubError> {
+        let (keep, partition) = (
+            keep_of(self, name)?,
+            self.partition_of_name(device.as_str()),
+        );
+        let request = ForgetSummaries {
+            keep,
+            device,
+            times,
+        };
+        let timeout = ForgetSummaries::TIME_LIMIT + REQUEST_TIMEOUT;
+        Box::pin(ask::leader(&self.context, partition, request, timeout)).await
     }
 
     /// Tries a definition on the last messages of a sample of the devices.
@@ -208,7 +265,42 @@ pub impl HubClient {
     }
 }
 
-/// Names the rules and endpoints that read a measurement.
+fn keep_of(hub: &HubClient, name: &str) -> Result<Keep, HubError> {
+    let not_found = |reason| HubError::new(ErrorCode::GenericNotFound, reason);
+    let definitions = hub.context.definitions();
+    let found = find_measurement(&definitions.measurements, name)
+        .map_err(|it| not_found(it.to_string()))?;
+    found
+        .keep
+        .get()
+        .copied()
+        .ok_or_else(|| not_found(format!("the measurement {name} is not kept")))
+}
+
+/// Refuses to shorten the period for which a measurement is kept without `consent`.
+fn check_period(
+    name: &str,
+    earlier: Option<&Measurement>,
+    period: Duration,
+    consent: Consent,
+) -> Result<(), HubError> {
+    let Some(keep) = earlier
+        .and_then(|it| it.keep.get())
+        .filter(|it| period < it.period && !consent.force)
+    else {
+        return Ok(());
+    };
+    let which = match period {
+        Duration::ZERO => "all its summaries".to_owned(),
+        _ => format!("its summaries that are older than {}", to_text(period)),
+    };
+    Err(conflict(format!(
+        "{name} is kept for {}, and this would delete {which}. To do so, repeat the request with --force (force=true)",
+        to_text(keep.period)
+    )))
+}
+
+/// Names the rules, endpoints and summaries that read a measurement.
 fn readers_of(hub: &HubClient, rules: &AlarmRules, name: &str) -> Option<String> {
     let routing = hub.routing();
     let endpoints = routing
@@ -222,12 +314,21 @@ fn readers_of(hub: &HubClient, rules: &AlarmRules, name: &str) -> Option<String>
             .rules_on(name)
             .into_iter()
             .map(|it| format!("alarm rule {it}"))
-            .chain(endpoints),
+            .chain(endpoints)
+            .chain(
+                rules
+                    .kept()
+                    .filter(|it| it.0 == name)
+                    .map(|_| "its summaries".to_owned()),
+            ),
     )
 }
 
-/// Names the rules, routes and endpoints that read decoded bodies.
+/// Names the rules, routes, endpoints and summaries that read decoded bodies.
 fn body_readers(rules: &AlarmRules, routing: &Routing) -> Option<String> {
+    let kept = rules
+        .kept()
+        .map(|(name, ..)| format!("the summaries of {name}"));
     let rules = rules
         .by_name
         .iter()
@@ -241,6 +342,7 @@ fn body_readers(rules: &AlarmRules, routing: &Routing) -> Option<String> {
     let routes = routes.map(|it| format!("route {}", it.name));
     list(
         rules
+            .chain(kept)
             .chain(routes)
             .chain(endpoints.map(|(_, it)| format!("endpoint {}", it.name))),
     )
@@ -259,7 +361,7 @@ async fn change_measurement(
     name: &str,
     precondition: Precondition,
     change: &(dyn Fn(&mut AlarmRules) -> Result<(), HubError> + Sync),
-) -> Result<(), HubError> {
+) -> Result<AlarmRules, HubError> {
     let change = |rules: Option<AlarmRules>| {
         let mut rules = rules.unwrap_or_default();
         check_precondition(
@@ -269,7 +371,6 @@ async fn change_measurement(
         )?;
         change(&mut rules).map(|()| Some(rules))
     };
-    hub.update_document("", Precondition::None, change)
-        .await
-        .map(drop)
+    let saved = hub.update_document("", Precondition::None, change).await?;
+    Ok(saved.unwrap_or_default())
 }

@@ -26,6 +26,7 @@ mod returning;
 mod routes;
 mod settings;
 mod slow_disks;
+mod summaries;
 mod upgrades;
 mod wrong_time;
 

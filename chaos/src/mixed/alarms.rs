@@ -1,6 +1,6 @@
 //! A gateway whose sensors take turns, and cross a threshold with every reading. Whichever node is killed, each sensor's
 //! alarm events must be exactly those that its stored messages call for, each with the value that raised it. A muted sensor
-//! must have none.
+//! must have none. The measurement is kept, and its summaries must count each stored message once.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::back_end::BackEnd;
-use crate::harness::{Fleet, ServiceClient, Timeout, until};
+use crate::harness::{Fleet, ServiceClient, Timeout, from_now, until};
 use crate::load::AUDITED_BY_SENDER;
 
 const DEVICE: &str = "mixed-alarm";
@@ -54,7 +54,8 @@ impl Alarms {
         let node = fleet.service(1)?;
         let device: DeviceId = DEVICE.parse()?;
         let token = node.create_device(&device).await?.token();
-        let measurement = json!({"sources": [{"path": "n", "sensor": "probe"}]});
+        let measurement =
+            json!({"sources": [{"path": "n", "sensor": "probe"}], "keep": {"for": "2d"}});
         node.call::<Value>(Method::PUT, MEASUREMENT, Some(&measurement))
             .await?;
         let rule = json!({"raiseWhen": "measurement('n') % 2 = 1", "targetCondition": format!("deviceId = '{DEVICE}'")});
@@ -93,6 +94,12 @@ impl Alarms {
                 );
                 compare(&found.numbers, &found.transitions)
                     .with_context(|| format!("sensor {sensor}"))?;
+                let expected = [found.numbers.len() as u64, found.numbers.iter().sum()];
+                let summarized = self.summarized(sensor).await?;
+                ensure!(
+                    summarized == expected,
+                    "sensor {sensor} has the count and sum {summarized:?}, not {expected:?}"
+                );
             }
             Ok(())
         });
@@ -100,6 +107,18 @@ impl Alarms {
         let deletion = self.node.authorized(Method::DELETE, RULE).send().await?;
         deletion.error_for_status()?;
         Ok(violation.map(|error| format!("{DEVICE}: {error:#}")))
+    }
+
+    /// Returns the count and the sum of a sensor's readings, from a report that uses the summaries.
+    async fn summarized(&self, sensor: u64) -> anyhow::Result<[u64; 2]> {
+        let yesterday = from_now(Duration::ZERO).as_secs() / 86_400 - 1;
+        let path = format!(
+            "/readings?measurement=n&device={DEVICE}&by=sensor&aggregate=count,sum&from={}",
+            yesterday * 86_400_000
+        );
+        let report: Value = self.node.call(Method::GET, &path, None).await?;
+        let row = &report["rows"][sensor as usize];
+        Ok(["count", "sum"].map(|name| row[name].as_f64().unwrap_or_default() as u64))
     }
 
     async fn wait_for_raised(&self, minimum: usize) -> anyhow::Result<()> {

@@ -215,7 +215,7 @@ impl DiskReport {
         let replicas = self.replicas.iter().filter_map(|(group, usage)| {
             let hub = hub_of(*group).filter(|hub| !deletes_when_full(meta, *hub))?;
             Some((
-                *usage,
+                usage.clone(),
                 &meta.hubs.get(&hub)?.settings.configuration.retention,
             ))
         });
@@ -324,7 +324,7 @@ fn describe_events(meta: &MetaState, replicas: &BTreeMap<u32, EventUsage>) -> Ve
         let own = replicas
             .iter()
             .filter(|(group, _)| hub_of(**group) == Some(*id));
-        let partitions = Vec::from_iter(own.map(|(_, usage)| *usage));
+        let partitions = Vec::from_iter(own.map(|(_, usage)| usage.clone()));
         let retention = &record.settings.configuration.retention;
         let hub = meta.hub_label(*id);
         EventStorage {

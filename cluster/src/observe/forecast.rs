@@ -1,4 +1,4 @@
-//! Predicts the growth of events from their recent rate and their retention.
+//! Predicts the growth of events and summaries from their recent rate and their retention.
 
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ const SIZE_MARGIN: f64 = 1.25;
 
 /// Returns the disk space that a replica's new events take each second.
 pub(super) fn disk_rate(usage: &EventUsage) -> f64 {
-    let ratio = usage.disk_bytes as f64 / usage.bytes.max(1) as f64;
+    let summaries: u64 = usage.summaries.0.iter().map(|it| it.disk_bytes).sum();
+    let ratio = usage.disk_bytes.saturating_sub(summaries) as f64 / usage.bytes.max(1) as f64;
     usage.bytes_per_second * ratio.min(MAX_DISK_RATIO)
 }
 
@@ -33,7 +34,9 @@ pub(super) fn time_until_full(
     let growth = |(usage, retention): &(EventUsage, &Retention)| {
         (seconds_of_growth(usage, retention), disk_rate(usage))
     };
-    let mut growing = Vec::from_iter(replicas.iter().map(growth));
+    let summaries = replicas.iter().flat_map(|(usage, _)| &usage.summaries.0);
+    let summaries = summaries.map(|it| (it.growth.as_secs_f64(), it.bytes_per_second));
+    let mut growing = Vec::from_iter(replicas.iter().map(growth).chain(summaries));
     growing.sort_by(|(a, _), (b, _)| a.total_cmp(b));
     let mut total_rate: f64 = growing.iter().map(|(_, rate)| rate).sum();
     let mut left = headroom as f64;

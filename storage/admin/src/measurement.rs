@@ -1,6 +1,8 @@
 //! The documents of `/measurements`.
 
-use roost_model::telemetry as model;
+use std::time::Duration;
+
+use roost_model::{duration, telemetry as model};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -34,6 +36,41 @@ pub struct Measurement {
     #[serde(default)]
     #[schema(required = true)]
     pub sources: Vec<MeasurementSource>,
+    /// A request that omits it changes nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub keep: Option<MeasurementKeep>,
+}
+
+/// How long the summaries of a measurement are kept after its events have expired.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct MeasurementKeep {
+    /// From `1day` to `10years`. A request with `off` deletes the summaries.
+    #[serde(rename = "for")]
+    pub period: String,
+    /// `1m`, `5m` (the default) or `1h`. It cannot change later.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub step: Option<String>,
+}
+
+/// The state of a kept measurement's summaries.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SummaryStatus {
+    /// The approximate size of one copy on disk. The newest summaries may not count yet.
+    pub bytes: u64,
+    /// The time of the oldest summarized reading; `null` without any.
+    pub oldest: Option<String>,
+    /// The age of the oldest event that is not summarized. Reports include such events.
+    pub lag_seconds: u64,
+}
+
+/// The result of erasing a device's summaries.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct ErasedSummaries {
+    /// One for each sensor and step.
+    pub erased: u64,
 }
 
 /// One place in which messages have a measurement.
@@ -157,10 +194,37 @@ impl Measurement {
             min: stored.min,
             max: stored.max,
             sources: stored.sources.into_iter().map(Into::into).collect(),
+            keep: stored.keep.get().map(|it| MeasurementKeep {
+                period: duration::to_text(it.period),
+                step: Some(duration::to_text(it.step)),
+            }),
         }
     }
 }
 
+impl MeasurementKeep {
+    /// Returns the period, which is zero for `off`, and the step.
+    ///
+    /// # Errors
+    /// Names the field that is not a duration.
+    pub fn parse(&self) -> Result<(Duration, Option<Duration>), String> {
+        let parse =
+            |name, text| duration::parse(text).map_err(|error| format!("keep.{name}: {error}"));
+        let period = match self.period.trim() {
+            "off" => Duration::ZERO,
+            text => parse("for", text)?,
+        };
+        Ok((
+            period,
+            self.step
+                .as_deref()
+                .map(|it| parse("step", it))
+                .transpose()?,
+        ))
+    }
+}
+
+/// Leaves out `keep`, which the hub changes separately.
 impl From<Measurement> for model::Measurement {
     fn from(document: Measurement) -> Self {
         Self {
@@ -169,6 +233,7 @@ impl From<Measurement> for model::Measurement {
             min: document.min,
             max: document.max,
             sources: document.sources.into_iter().map(Into::into).collect(),
+            ..Self::default()
         }
     }
 }

@@ -102,6 +102,10 @@ pub enum Keyspace {
     PastTwinIndex,
     /// The devices that were deleted long after their last message, by sequence number.
     DeletedDevice,
+    /// The [summaries](crate::telemetry::SummaryRow) of kept measurements. Keys begin with an id of 8 bytes and the device.
+    Summary,
+    /// How far the partition's events are summarized, by that id.
+    SummaryProgress,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
@@ -210,6 +214,7 @@ impl Key {
             | Keyspace::Routes
             | Keyspace::ProfileUse
             | Keyspace::PublishRules
+            | Keyspace::SummaryProgress
             | Keyspace::Retained => return None,
             Keyspace::Alarm
             | Keyspace::Certificate
@@ -233,6 +238,14 @@ impl Key {
             Keyspace::Child | Keyspace::GroupRegistration => parts.next_back()?,
             Keyspace::KafkaCommits | Keyspace::KafkaMembers => &*text,
             Keyspace::Audit => "audit",
+            Keyspace::Summary => {
+                let device = self
+                    .bytes
+                    .get(size_of::<u64>()..)?
+                    .split(|it| *it == 0)
+                    .next()?;
+                str::from_utf8(device).ok()?
+            }
             Keyspace::SharedSubscription => match self.bytes[..] {
                 [SHARED_GROUP_TAG, digest, ..] => return Some(format!("{digest:x}")),
                 _ => text.strip_prefix("profile/").unwrap_or("stream-sessions"),

@@ -112,6 +112,8 @@ impl Keyspace {
             Self::Routes | Self::PastTwin => (LARGE_ROW, None, Quota::Setting("retention.age")),
             Self::DeletedDevice => (SMALL_ROW, Some(Registry), Quota::Setting("retention.age")),
             Self::PastTwinIndex => (SMALL_ROW, None, Quota::IndexOf(Self::PastTwin)),
+            Self::Summary => (SMALL_ROW, None, Quota::Setting("retention.partition_size")),
+            Self::SummaryProgress => (SMALL_ROW, None, Quota::Documents),
             Self::Audit => (LOG_ENTRY, None, Quota::Fixed),
             Self::Intermediates => (2 * MAX_CHAIN_BYTES, Some(Connect), identities),
             Self::Certificate => (SMALL_ROW, Some(Connect), Quota::ScaledByIdentities),

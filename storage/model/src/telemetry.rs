@@ -25,8 +25,9 @@ pub use measurement::{
 pub(crate) use measurement::{Envelope, plausible_time};
 pub use query::{EventQuery, ScanSummary};
 pub use report::{
-    Aggregate, Caveat, DeviceReadings, GroupKey, ReadingQuery, Report, ReportRow, SensorWindow,
-    StepLength, Steps, Unjudged, WindowSummary,
+    Aggregate, Caveat, DeviceReadings, EventOrigin, Fit, GroupKey, Keep, PendingReading,
+    ReadingQuery, Report, ReportRow, SensorWindow, StepLength, StepSummary, Steps, SummaryRow,
+    Unjudged, WindowSummary,
 };
 pub use series::{Aggregates, Series};
 pub use series::{ExactIntegers, ExactSeries};

@@ -81,6 +81,7 @@ mod settings;
 mod shared;
 mod site;
 mod staging;
+mod summary;
 mod table;
 mod transaction;
 mod value_monitor;
@@ -131,7 +132,7 @@ pub use query::{
     TwinRow,
 };
 pub use queue_limits::QueueLimits;
-pub use reader::usage::EventUsage;
+pub use reader::usage::{EventUsage, SummaryUsage};
 pub use reader::{
     DeadLetterView, EventBounds, FileMarks, QueueStatistics, Reader, RegistryRow, RegistryView,
     Statistics, TargetPage, WaitingMessage,
@@ -149,6 +150,7 @@ pub use session::{EndedSession, SessionState};
 pub use session_summary::{BucketDigests, EpochBlock, EpochSet, SessionBucket, SessionSummary};
 pub use settings::{AppendHook, Cadence, HubLabel, PartitionSettings};
 pub use site::FileWrite;
+pub use summary::{SummaryBatch, SummaryPass, SummaryProgress, SummaryStatus, SummarySweep};
 pub use table::checkpoint::Checkpoint;
 pub use table::enable_zstd;
 pub use table::gaps::Gaps;

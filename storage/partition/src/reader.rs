@@ -22,6 +22,7 @@ mod retained;
 mod route_workers;
 mod selection;
 mod sessions;
+mod summaries;
 mod telemetry;
 mod twins;
 pub(crate) mod usage;

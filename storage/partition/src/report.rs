@@ -1,19 +1,25 @@
-//! Computes a partition's part of a report from its events, in bounded steps. It stores nothing.
+//! Computes a partition's part of a report from its events and summaries, in bounded steps. It stores nothing.
+
+mod kept;
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
 use roost_model::alarm::MessageReader;
-use roost_model::body::{Decoders, decoded_size};
+use roost_model::body::Decoders;
 use roost_model::document::HistorySettings;
 use roost_model::event::EventKind;
 use roost_model::query::Program;
-use roost_model::telemetry::{DeviceReadings, EventQuery, ReadingQuery, Report};
+use roost_model::telemetry::{
+    DeviceReadings, EventOrigin, EventQuery, Fit, PendingReading, ReadingQuery, Report,
+};
 use roost_model::twin::TwinSection;
 use roost_model::{
-    ByteSize, DeviceId, Identity, Record, SequenceNumber, StoredBatch, Timestamp, partition_of,
+    ByteSize, DeviceId, Identity, PartitionId, Record, SequenceNumber, StoredBatch, Timestamp,
+    partition_of,
 };
 
+use self::kept::Kept;
 use crate::error::PartitionError;
 use crate::query::TwinRow;
 use crate::reader::Reader;
@@ -57,6 +63,7 @@ pub struct ReportRun {
     registry_cursor: Option<Vec<u8>>,
     /// The key of the last deleted device that was examined.
     deleted_cursor: Option<Vec<u8>>,
+    kept: Option<Box<Kept>>,
     readings: usize,
     report: Report,
 }
@@ -88,7 +95,7 @@ impl ReportRun {
         reader: &Reader,
         (partitions, gaps): (u16, Gaps),
         mut query: ReadingQuery,
-        decoders: Decoders,
+        (decoders, now): (Decoders, Timestamp),
     ) -> Result<Self, ReportError> {
         let condition = query.compile().map_err(ReportError::Refused)?;
         let mut arrivals = query.arrivals();
@@ -102,19 +109,39 @@ impl ReportRun {
                 arrivals.start = arrivals.end;
             }
         }
+        let mut remaining = reader.sequence_at_or_after(arrivals.start)?
+            ..reader.sequence_at_or_after(arrivals.end)?;
+        let begin = reader.bounds().begin;
+        let has_all_events = remaining.start > begin || !gaps.has_events_before(begin);
+        let keep = query
+            .measurement
+            .keep
+            .get()
+            .copied()
+            .filter(|it| match it.fit(&query, now) {
+                Fit::Exact => true,
+                Fit::Partial => !has_all_events,
+                Fit::None => false,
+            });
+        if let Some(keep) = keep
+            && let Some(progress) = reader.stored_progress(keep.id)?
+        {
+            remaining.start = remaining.start.max(progress.next);
+        }
+        let has_all_devices = query.devices.is_empty() && !is_limited;
         Ok(Self {
             reader: reader.clone(),
             partitions,
             gaps,
             handovers_since: reader.handovers_since()?,
             condition,
-            messages: MessageReader::of_measurement(&query.measurement, decoders),
+            messages: MessageReader::of_measurements(&[&query.measurement], decoders),
             needed: query.needed_times(),
-            remaining: reader.sequence_at_or_after(arrivals.start)?
-                ..reader.sequence_at_or_after(arrivals.end)?,
+            remaining,
             senders: BTreeMap::new(),
             silent: query.devices.clone(),
-            registry_cursor: (query.devices.is_empty() && !is_limited).then(Vec::new),
+            registry_cursor: has_all_devices.then(Vec::new),
+            kept: keep.map(|it| Box::new(Kept::new(it, has_all_devices))),
             deleted_cursor: (!is_limited).then(Vec::new),
             readings: 0,
             report: Report::default(),
@@ -134,13 +161,14 @@ impl ReportRun {
     pub fn step(&mut self) -> Result<Option<Report>, ReportError> {
         let start = self.remaining.start;
         if !self.remaining.is_empty() {
-            for (at, record) in self.read_events()? {
-                self.add(at, &record)?;
+            for (sequence, at, record) in self.read_events()? {
+                self.add((self.reader.partition(), sequence), at, &record)?;
             }
         }
         let bounds = self.reader.bounds();
         // Retention may also overtake the scan.
-        if start <= bounds.begin && self.gaps.has_events_before(bounds.begin) {
+        if self.kept.is_none() && start <= bounds.begin && self.gaps.has_events_before(bounds.begin)
+        {
             let oldest = self.reader.oldest_enqueued_at()?;
             self.note_expiry(oldest.unwrap_or(bounds.last_enqueued_at));
         }
@@ -149,9 +177,15 @@ impl ReportRun {
         }
         self.remaining = SequenceNumber(u64::MAX)..SequenceNumber(u64::MAX);
         if self.query.has_increase
-            && (self.find_silent_counters()? || self.find_deleted_counters()?)
+            && (self.kept.is_none() && self.find_silent_counters()?
+                || self.find_deleted_counters()?)
         {
             return Ok(None);
+        }
+        if let Some(mut kept) = self.kept.take() {
+            let has_more = self.add_kept(&mut kept)?;
+            self.kept = Some(kept);
+            return Ok((!has_more).then(|| std::mem::take(&mut self.report)));
         }
         for _ in 0..STEP_SENSORS {
             let Some(mut entry) = self.senders.first_entry() else {
@@ -177,18 +211,23 @@ impl ReportRun {
     pub fn add_former(
         &mut self,
         batch: &StoredBatch,
-        end: SequenceNumber,
+        (partition, end): (PartitionId, SequenceNumber),
     ) -> Result<(), ReportError> {
         for item in batch {
             let (sequence, record) = item.map_err(|error| PartitionError::row("event", error))?;
             if sequence < end {
-                self.add(batch.header.enqueued_at, &record)?;
+                self.add((partition, sequence), batch.header.enqueued_at, &record)?;
             }
         }
         Ok(())
     }
 
-    fn add(&mut self, at: Timestamp, record: &Record) -> Result<(), ReportError> {
+    fn add(
+        &mut self,
+        (partition, sequence): (PartitionId, SequenceNumber),
+        at: Timestamp,
+        record: &Record,
+    ) -> Result<(), ReportError> {
         if record.kind() != EventKind::Telemetry {
             return Ok(());
         }
@@ -213,6 +252,21 @@ impl ReportRun {
         let message = self.messages.read(record, at).taken_since(since);
         let found = message.measure(&self.query.measurement);
         match sender {
+            _ if is_own && let Some(kept) = &mut self.kept => {
+                let origin = EventOrigin {
+                    partition,
+                    sequence,
+                    generation: record.generation(),
+                    arrived_at: at,
+                };
+                let pending = kept
+                    .pending
+                    .entry(identity::parse_key(key)?.device)
+                    .or_default();
+                self.readings -= pending.len();
+                pending.extend(PendingReading::all_of(origin, found));
+                self.readings += pending.len();
+            }
             Sender::Selected(.., readings) if is_own => {
                 self.readings += readings.add((&self.query, &self.needed), found, &mut self.report);
             }
@@ -356,7 +410,7 @@ impl ReportRun {
     }
 
     /// Takes the next events off the remaining range.
-    fn read_events(&mut self) -> Result<Vec<(Timestamp, Record)>, PartitionError> {
+    fn read_events(&mut self) -> Result<Vec<(SequenceNumber, Timestamp, Record)>, PartitionError> {
         let (mut events, range) = (Vec::new(), self.remaining.clone());
         if (1..=MAX_INDEXED_DEVICES).contains(&self.query.devices.len()) {
             let mut query = EventQuery::of_devices(
@@ -370,31 +424,18 @@ impl ReportRun {
                 max_bytes_per_query,
                 ..HistorySettings::default()
             };
-            let scan =
-                self.reader
-                    .scan_events_within(&query, &budget, STEP_MISSES, |_, at, record| {
-                        events.push((at, record));
-                        ControlFlow::Continue(())
-                    });
+            let scan = self.reader.scan_events_within(
+                &query,
+                &budget,
+                STEP_MISSES,
+                |sequence, at, record| {
+                    events.push((sequence, at, record));
+                    ControlFlow::Continue(())
+                },
+            );
             self.remaining = scan?.remaining;
             return Ok(events);
         }
-        let mut bytes = 0;
-        // If nothing is returned, the range has only the numbers that a restore has skipped.
-        self.remaining.start = range.end;
-        for batch in self.reader.events(range.start, usize::MAX, STEP_BYTES)? {
-            for item in &batch {
-                let (sequence, record) =
-                    item.map_err(|error| PartitionError::row("event", error))?;
-                self.remaining.start = sequence;
-                if sequence >= range.end || bytes > 2 * STEP_BYTES {
-                    return Ok(events);
-                }
-                bytes += decoded_size(&record);
-                events.push((batch.header.enqueued_at, record));
-                self.remaining.start = sequence.next();
-            }
-        }
-        Ok(events)
+        self.reader.take_events(&mut self.remaining)
     }
 }

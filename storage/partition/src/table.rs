@@ -64,6 +64,7 @@ pub(crate) mod site;
 pub(crate) mod slot;
 pub(crate) mod staged;
 pub(crate) mod stream;
+pub(crate) mod summary;
 pub(crate) mod tail;
 pub(crate) mod target_record;
 pub(crate) mod topic_postings;

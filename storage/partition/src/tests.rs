@@ -45,6 +45,7 @@ mod sites;
 mod slots;
 mod snapshots;
 mod subscriptions;
+mod summaries;
 mod support;
 mod telemetry;
 mod twins;

@@ -44,6 +44,36 @@ async function editMeasurement(tab, source) {
 
 /** @type {Record<string, (scene: Scene) => Promise<void>>} */
 module.exports = {
+  async "a measurement is kept from its form, and charts a year"({ hub, tab, ...scene }) {
+    await hub.call("PUT", "/measurements/energy", ENERGY);
+    const log = Array.from({ length: 300 }, (_, day) => ({ ts: iso(Date.now() - (300 - day) * DAY), kwh: day }));
+    await scene.sender("meter", [{ log }]);
+    await scene.open("fleet");
+    await editMeasurement(tab);
+    await submitRefused(tab, "Save", { "Keep for": "20years" }, "Keep for");
+    await submit(tab, "Save", { "Keep for": "730d" });
+    await region(tab, "Measurements").getByText("730days").waitFor();
+    await until("the summaries", async () => (await hub.call("GET", "/measurements/energy/summaries")).oldest);
+
+    await scene.open("devices/meter/telemetry");
+    await tab.getByRole("link", { name: "1 year" }).click();
+    await until("a year in the chart", async () => {
+      await tab.getByRole("slider").first().press("Home");
+      const readout = await tab.locator(".chart").first().innerText();
+      return /\b0\.5\u00a0kWh|\b0\.0\u00a0kWh/.test(readout);
+    });
+    await auditBothWidths(tab, "a year of a kept measurement");
+
+    await scene.open("fleet");
+    await editMeasurement(tab);
+    const consent = "Make this change, although the measurement is kept";
+    await submitRefused(tab, "Save", { "Keep for": "" }, consent);
+    assert.equal((await hub.call("GET", "/measurements/energy")).keep.for, "730days");
+    await tab.getByLabel(consent).check();
+    await submit(tab, "Save");
+    assert.equal((await hub.call("GET", "/measurements/energy")).keep, undefined);
+  },
+
   async "a report adds counters by tag and local day, marks incomplete rows, and is exported"({ hub, tab, ...scene }) {
     await scene.open("reports");
     await tab.sees("No measurements yet");

@@ -67,6 +67,11 @@ EXPECTED = {
         "--by site": Expect(r"2026-03-01T00:00:00\+01:00 +south +442\.1 +1 +0 +yes"),
         "--device submeter-3": Expect(r"2026-03-30T00:00:00\+02:00 +45360\.6 +47\.6"),
     },
+    "long-term-history": {
+        "measurement set": Expect("in steps of 5m.*17660 kWh"),
+        "measurement list": Expect("heat.*2025-01-01", repeat=True),
+        "roost report": Expect(r"2025-03-01\S+ +1240 +1 +0 +yes.*2026-03-01\S+ +1054 +1 +0 +yes"),
+    },
     "customers": {
         "^as_acme query": Expect(r"boiler-1.*boiler-2.*\(2 rows\)"),
         "job list": Expect("limited to the devices of acme", status=1),

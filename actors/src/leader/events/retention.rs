@@ -1,7 +1,7 @@
 //! Retention: trims events that exceed the hub's limits of age and size.
 //!
-//! An event that is older than `retention.age` stays while a route or a kept session has not read it. It gives way to
-//! `retention.max_age`, to a size limit, and to new events when the disks are nearly full.
+//! An event that is older than `retention.age` stays while a route, a kept session or a kept measurement has not read
+//! it. It gives way to `retention.max_age`, to a size limit, and to new events when the disks are nearly full.
 
 use std::time::Duration;
 
@@ -89,7 +89,10 @@ async fn apply_limits(
     let mut first = expired;
     if leadership.level() >= Level::V0_8 && expired > reader.bounds().begin {
         let unread = context.first_unread(leadership.partition()).await;
-        let needed = reader.first_unrouted()?.min(unread);
+        let needed = reader
+            .first_unrouted()?
+            .min(unread)
+            .min(leadership.first_unsummarized()?);
         let own = Some(limits.max_age).filter(|age| !age.is_zero());
         let ceiling = ceilings.get("retention.age").map(Duration::from_secs);
         let max_age = own
@@ -99,7 +102,7 @@ async fn apply_limits(
             .unwrap_or(Duration::MAX);
         first = expired.min(needed.max(first_within(max_age)?));
     }
-    let ceiling = ceilings.get("retention.partition_size").unwrap_or(u64::MAX);
+    let ceiling = leadership.room_under_ceiling()?.unwrap_or(u64::MAX);
     let max_bytes = limits.size_limit(leadership.level()).min(ceiling);
     let mut target = retention::trim_point(reader, first, max_bytes)?;
     if needs_space {

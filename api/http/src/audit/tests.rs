@@ -39,6 +39,7 @@ fn changes_and_reads_of_keys_are_audited() {
                     "/files/{path}",
                     "/configurations/{id}",
                     "/measurements/{name}",
+                    "/summaries",
                     "/decoders/{name}",
                     "/applyConfigurationContent",
                     "/messages/retained",

@@ -15,6 +15,7 @@ mod problems;
 mod readings;
 mod report;
 mod samples;
+mod summaries;
 mod telemetry;
 
 use roost_monitor::MonitorError;
@@ -67,8 +68,11 @@ routes! {
     GET    "/measurements/{name}" ReadTwins => measurement::get {any_customer, extension, bounds(NoBody, Query, NoGrowth)},
     PUT    "/measurements/{name}" WriteConfigurations => measurement::put ["dryRun" "like" "force" "relabel"]
         {extension, audit("put measurement"), bounds(Buffered, Query, Documents)},
-    DELETE "/measurements/{name}" WriteConfigurations => measurement::delete
+    DELETE "/measurements/{name}" WriteConfigurations => measurement::delete ["force"]
         {extension, audit("delete measurement"), bounds(NoBody, Query, NoGrowth)},
+    GET    "/measurements/{name}/summaries" ReadTwins => summaries::status {extension, bounds(NoBody, Query, NoGrowth)},
+    DELETE "/measurements/{name}/summaries" WriteConfigurations => summaries::forget ["device" "from" "to"]
+        {extension, audit("forget summaries"), bounds(NoBody, Query, NoGrowth)},
     GET    "/decoders"        ReadTwins => decoder::list {extension, bounds(NoBody, Query, NoGrowth)},
     GET    "/decoders/{name}" ReadTwins => decoder::get {extension, bounds(NoBody, Query, NoGrowth)},
     PUT    "/decoders/{name}" WriteConfigurations => decoder::put ["dryRun" "force"]

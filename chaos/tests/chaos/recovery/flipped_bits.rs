@@ -11,7 +11,7 @@ use anyhow::{Context as _, ensure};
 use reqwest::Method;
 use roost_chaos::harness::{FleetPlan, Logs, ServiceClient, Signal};
 
-use self::sweep::{Events, UPLOAD, UPLOAD_BYTES, read_events, reset, survives};
+use self::sweep::{Events, UPLOAD, UPLOAD_BYTES, check_summary, read_events, reset, survives};
 use crate::recovery::files::copy_folder;
 use crate::recovery::shell::Shell;
 
@@ -67,6 +67,7 @@ async fn a_single_node_loses_only_the_events_that_it_names() -> anyhow::Result<(
                 anyhow::bail!("it must be verified again");
             }
             ensure!(has_upload(&owner).await || is_upload, "the upload is lost");
+            check_summary(&owner).await?;
             read.map(drop)
         };
         if survives(&mut hub.fleet, 1, &flip, check).await? {
@@ -100,6 +101,7 @@ async fn a_node_with_peers_loses_nothing() -> anyhow::Result<()> {
             operator.verify().await?;
             operator.run(&["cluster", "status"]).await?;
             ensure!(has_upload(&owner).await, "the upload is lost");
+            check_summary(&owner).await?;
             read.map(drop)
         };
         if !survives(&mut hub.fleet, 3, &flip, check).await? {
@@ -160,6 +162,7 @@ async fn a_standby_is_not_ready_until_it_is_copied_again() -> anyhow::Result<()>
         };
         if survives(&mut site, 1, &flip, check).await? {
             ensure!(read_events(&owner).await? == original && has_upload(&owner).await);
+            check_summary(&owner).await?;
         }
     }
     Ok(())
@@ -196,6 +199,7 @@ async fn an_archive_restores_everything_or_names_the_damaged_object() -> anyhow:
         } else {
             hub.fleet.start_all(1..=1).await?;
             ensure!(read_events(&owner).await? == original && has_upload(&owner).await);
+            check_summary(&owner).await?;
         }
     }
     Ok(())

@@ -3,12 +3,14 @@
 mod preview;
 mod set;
 mod source;
+mod summaries;
 
 use clap::{Args, Subcommand};
 use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::measurement::Measurement;
 
 use self::set::SetArgs;
+use self::summaries::ForgetArgs;
 use super::confirm::Confirm;
 use crate::service::{Received, ServiceClient, TargetArgs};
 
@@ -19,6 +21,7 @@ Examples:
   roost measurement set temperature --add --path probe2 --name probe2 --when '$value != 85'
   roost measurement set kwh --path 'readings[*].kwh' --time ts --unit kWh
   roost measurement set cop --path heat_w --value '$value / $item.power_w' --when '$item.power_w > 50'
+  roost measurement set kwh --keep 10years          reports of past years
   roost measurement show temperature > temperature.json
   roost measurement set temperature --file temperature.json";
 
@@ -53,17 +56,23 @@ enum MeasurementCommand {
     Delete {
         /// The measurement's name
         name: String,
+        /// Delete it although it is kept, with all its summaries
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         confirm: Confirm,
         #[command(flatten)]
         target: TargetArgs,
     },
+    /// Erase a device's summaries of a kept measurement; stored events stay
+    Forget(Box<ForgetArgs>),
 }
 
 impl MeasurementArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         match self.command {
             MeasurementCommand::Set(args) => args.execute().await?,
+            MeasurementCommand::Forget(args) => args.execute().await?,
             MeasurementCommand::List { json, target } => {
                 let client = ServiceClient::new(&target.resolve()?)?;
                 let all: Received<Vec<Measurement>> =
@@ -72,16 +81,21 @@ impl MeasurementArgs {
                     outln!("{}", pretty_json(&all)?);
                     return Ok(());
                 }
-                let mut table = Table::new(["measurement", "unit", "min", "max", "sources"]);
+                let mut header = vec!["measurement", "unit", "min", "max", "sources"];
+                let has_kept = all.iter().any(|it| it.keep.is_some());
+                header.extend(summaries::COLUMNS.iter().filter(|_| has_kept));
+                let mut table = Table::with_header(header.into_iter().map(str::to_owned).collect());
                 for it in all.iter().cloned() {
-                    let sources = it.sources.len().to_string();
-                    table.row([
+                    let kept = summaries::cells(&client, &it).await;
+                    let mut row = vec![
                         it.name.unwrap_or_default(),
                         it.unit.unwrap_or_default(),
                         number(it.min),
                         number(it.max),
-                        sources,
-                    ]);
+                        it.sources.len().to_string(),
+                    ];
+                    row.extend(kept.into_iter().filter(|_| has_kept));
+                    table.push(row);
                 }
                 out!("{table}");
             }
@@ -96,12 +110,16 @@ impl MeasurementArgs {
             }
             MeasurementCommand::Delete {
                 name,
+                force,
                 confirm,
                 target,
             } => {
                 let client = ServiceClient::new(&target.resolve()?)?;
                 confirm.ask_to_delete(&client, "measurement", &[&name])?;
-                client.delete(&["measurements", &name]).await?;
+                let query = Vec::from_iter(force.then_some(("force", "true")));
+                client
+                    .delete_matching(&["measurements", &name], &query)
+                    .await?;
                 outln!("{} {name}", Paint::stdout().good("deleted"));
             }
         }

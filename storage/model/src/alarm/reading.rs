@@ -67,8 +67,8 @@ struct Measured {
 }
 
 impl MessageReader {
-    pub fn of_measurement(measurement: &Measurement, decoders: Decoders) -> Self {
-        Self::of_inputs(std::iter::empty(), &[measurement], decoders)
+    pub fn of_measurements(measurements: &[&Measurement], decoders: Decoders) -> Self {
+        Self::of_inputs(std::iter::empty(), measurements, decoders)
     }
 
     pub(super) fn of_inputs<'i>(

@@ -43,7 +43,7 @@ pub struct AlarmSettings {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AlarmRules {
     pub by_name: BTreeMap<String, AlarmRule>,
-    /// The newest creation time or revision that any of the hub's rules has ever had.
+    /// The newest creation time or revision that any of the hub's rules has ever had, or the newest id of summaries.
     pub last_created_at: Timestamp,
     pub measurements: BTreeMap<String, Measurement>,
     pub decoders: BTreeMap<String, Decoder>,

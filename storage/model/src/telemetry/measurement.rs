@@ -1,6 +1,6 @@
 //! Named measurements: one definition of a quantity, such as temperature, for all the ways in which devices send it.
 //!
-//! Nothing is stored for a measurement but its definition. The fleet's table, histories, reports, alarm rules and endpoints
+//! Unless a measurement is [kept](Keep), nothing is stored for it but its definition. The fleet's table, histories, reports, alarm rules and endpoints
 //! all get their [readings](SensorReading) from [`Measurement::extract`], whenever they read a message.
 
 mod candidates;
@@ -32,10 +32,11 @@ pub use self::preview::{
 pub use self::source::Source;
 pub use self::warnings::PreviewWarning;
 use crate::body::Decoders;
+use crate::codec::Extension;
 use crate::etag::ETag;
 use crate::event::Record;
 use crate::level::Level;
-use crate::telemetry::Fields;
+use crate::telemetry::{Fields, Keep};
 use crate::time::Timestamp;
 
 /// Captures a part of a topic or of a key, or a position in an array, as the name of a sensor.
@@ -46,6 +47,8 @@ const MAX_DECIMALS: u8 = 12;
 /// The definition of a measurement.
 #[derive(Debug, Clone, Default, PartialEq, Encode, Decode)]
 pub struct Measurement {
+    /// Since level 11.
+    pub keep: Extension<Keep>,
     /// Affects only how values are displayed, as does `decimals`.
     pub unit: String,
     pub decimals: Option<u8>,
@@ -129,6 +132,7 @@ impl Measurement {
                 Self::MAX_SOURCES
             ));
         }
+        self.keep.get().map_or(Ok(()), Keep::check)?;
         for (index, source) in self.sources.iter().enumerate() {
             source
                 .check()
@@ -157,6 +161,7 @@ impl Measurement {
         self.sources
             .iter()
             .map(Source::level)
+            .chain(self.keep.get().map(|_| Level::V0_8))
             .max()
             .unwrap_or(Level::FLOOR)
     }

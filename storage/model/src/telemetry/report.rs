@@ -8,6 +8,7 @@
 //! ```
 
 mod increase;
+mod kept;
 mod query;
 mod readings;
 mod sensor;
@@ -20,12 +21,15 @@ use std::ops::Range;
 
 use bincode::{Decode, Encode};
 
+pub use self::kept::{EventOrigin, Fit, Keep, PendingReading, StepSummary, SummaryRow};
 pub use self::query::{GroupKey, ReadingQuery};
 pub use self::readings::DeviceReadings;
 pub use self::steps::{StepLength, Steps};
 pub use self::summary::Aggregate;
 use self::summary::Summary;
 pub use self::window::{SensorWindow, Unjudged, WindowSummary};
+use crate::duration::to_text;
+use crate::id::DeviceId;
 use crate::telemetry::SensorReading;
 use crate::time::Timestamp;
 
@@ -42,6 +46,10 @@ pub struct Report {
     deleted: Option<(Timestamp, Timestamp)>,
     /// Retention has deleted events that arrived before this.
     pub expired_until: Timestamp,
+    /// The summaries that were read lack the readings before this.
+    pub summarized_from: Timestamp,
+    /// They also lack those of events that were deleted too early, which may have had these times.
+    pub lost: Vec<Range<Timestamp>>,
 }
 
 #[derive(Debug, Clone, Default, Encode, Decode)]
@@ -68,6 +76,14 @@ pub enum Caveat {
     BadTime,
     /// A fall of a counter that is neither a reset nor jitter.
     Fall,
+    /// A reading that no summary has, because it may be a repeat or its device has too many sensors.
+    Skipped,
+    /// A summary that lies partly outside the range.
+    CutSummary,
+    /// A summary from before a change of the measurement or of a decoder.
+    EarlierDefinition,
+    /// A summary within which a counter may have been reset, or had an outlier.
+    IrregularSummary,
 }
 
 /// One step of one group.
@@ -89,6 +105,8 @@ impl Report {
     /// Names the limit if there are too many rows.
     pub fn merge(&mut self, other: Self) -> Result<(), String> {
         self.expired_until = self.expired_until.max(other.expired_until);
+        self.summarized_from = self.summarized_from.max(other.summarized_from);
+        self.lost.extend(other.lost);
         other
             .deleted
             .into_iter()
@@ -104,7 +122,11 @@ impl Report {
 
     /// Returns the rows, ordered by time and group.
     pub fn rows(&self, query: &ReadingQuery, now: Timestamp) -> Vec<ReportRow<'_>> {
-        let known = query.times.start.max(self.expired_until)..=query.times.end.min(now);
+        let known = query
+            .times
+            .start
+            .max(self.expired_until)
+            .max(self.summarized_from)..=query.times.end.min(now);
         let deleted = self
             .deleted
             .filter(|_| !query.by.contains(&GroupKey::Device));
@@ -124,6 +146,10 @@ impl Report {
                         && gap_end <= step.start
                         && deleted
                             .is_none_or(|(first, last)| last < step.start || step.end <= first)
+                        && self
+                            .lost
+                            .iter()
+                            .all(|it| it.end <= step.start || step.end <= it.start)
                         && !summary.is_doubtful,
                     summary,
                 });
@@ -149,16 +175,19 @@ impl Report {
                 Caveat::SilentCounter => "counters without a reading in the range are left out",
                 Caveat::Jump => "changes of a counter by over 100 times any other are included",
                 Caveat::Fall => "falls of a counter are subtracted",
+                Caveat::Skipped => {
+                    "late readings that may be repeats, or those of too many sensors, are left out"
+                }
+                Caveat::CutSummary => "kept steps that the range cuts are left out",
+                Caveat::EarlierDefinition => "kept steps of an earlier definition are included",
+                Caveat::IrregularSummary => {
+                    "kept steps in which a counter has fallen are estimated"
+                }
                 Caveat::BadTime => "readings may be in the wrong step, or count twice",
             };
             format!("{what}: {count}, such as one of {example}")
         }));
-        if query.times.start < self.expired_until {
-            let time = query.steps.zone.format(self.expired_until);
-            warnings.push(format!(
-                "events that arrived before {time} have expired; see retention.age"
-            ));
-        }
+        warnings.extend(self.missing_times(query));
         for (index, key) in query.by.iter().enumerate() {
             if matches!(key, GroupKey::Tag(_))
                 && self.rows > 0
@@ -171,6 +200,62 @@ impl Report {
             }
         }
         warnings
+    }
+
+    /// Says for which parts of the range nothing is stored.
+    fn missing_times(&self, query: &ReadingQuery) -> Vec<String> {
+        let format = |time| query.steps.zone.format(time);
+        let mut warnings = Vec::new();
+        if query.times.start < self.expired_until {
+            let advice = match query.measurement.keep.get() {
+                Some(keep) => format!(
+                    "only steps that are multiples of {} use the summaries",
+                    to_text(keep.step)
+                ),
+                None => "see retention.age, or keep the measurement".to_owned(),
+            };
+            let time = format(self.expired_until);
+            warnings.push(format!(
+                "events that arrived before {time} have expired; {advice}"
+            ));
+        }
+        if query.times.start < self.summarized_from {
+            warnings.push(format!(
+                "the summaries are complete only from {}",
+                format(self.summarized_from)
+            ));
+        }
+        let lost = self
+            .lost
+            .iter()
+            .filter(|it| !query.clip((*it).clone()).is_empty());
+        if let Some((start, end)) = lost
+            .clone()
+            .map(|it| it.start)
+            .min()
+            .zip(lost.map(|it| it.end).max())
+        {
+            warnings.push(format!(
+                "readings between {} and {} may be missing, because events were deleted before they were summarized",
+                format(start),
+                format(end)
+            ));
+        }
+        warnings
+    }
+
+    /// Leaves out the summaries of a deleted device, whose readings span `times`.
+    pub fn note_deleted_summaries(
+        &mut self,
+        query: &ReadingQuery,
+        device: &DeviceId,
+        times: Range<Timestamp>,
+    ) {
+        let times = query.clip(times);
+        if !times.is_empty() {
+            self.note(Caveat::DeletedDevice, 1, || device.to_string());
+            self.add_deleted((times.start, Timestamp(times.end.0 - 1)));
+        }
     }
 
     /// Leaves out the readings in a message of a device that was deleted before `deleted_by`.

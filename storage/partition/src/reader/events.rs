@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
+use roost_model::body::decoded_size;
 use roost_model::{BatchHeader, Record, SequenceNumber, StoredBatch, Timestamp};
 
 use super::Reader;
@@ -90,6 +91,31 @@ impl Reader {
             }
             Ok(found)
         })
+    }
+
+    /// Takes the first events off `range`, until they have about a mebibyte, or twice that when inflated.
+    pub(crate) fn take_events(
+        &self,
+        range: &mut Range<SequenceNumber>,
+    ) -> Result<Vec<(SequenceNumber, Timestamp, Record)>, PartitionError> {
+        const STEP_BYTES: usize = 1 << 20;
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        // If nothing is returned, the range has only the numbers that a restore has skipped.
+        let start = std::mem::replace(&mut range.start, range.end);
+        for batch in self.events(start, usize::MAX, STEP_BYTES)? {
+            for item in &batch {
+                let (sequence, record) =
+                    item.map_err(|error| PartitionError::row("event", error))?;
+                range.start = sequence.min(range.end);
+                if sequence >= range.end || bytes > 2 * STEP_BYTES {
+                    return Ok(events);
+                }
+                bytes += decoded_size(&record);
+                events.push((sequence, batch.header.enqueued_at, record));
+                range.start = sequence.next();
+            }
+        }
+        Ok(events)
     }
 
     /// Returns the first event that was enqueued at or after a time; the end of the stream if there is none.

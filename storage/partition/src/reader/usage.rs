@@ -3,11 +3,14 @@
 use std::time::Duration;
 
 use roost_engine::EngineError;
+use roost_model::codec::Extension;
+use roost_model::kv::{Key, Keyspace};
 use roost_model::{SequenceNumber, Timestamp};
 
 use super::Reader;
 use crate::error::PartitionError;
 use crate::reclaim::TrimmedRange;
+use crate::summary::SummaryProgress;
 use crate::table::PARTITION_TABLES;
 use crate::table::mark::Mark;
 
@@ -19,8 +22,10 @@ const MIN_RATE_PERIOD: Duration = Duration::from_secs(600);
 const WINDOWS_PER_TRIM: usize = 64;
 
 /// The size and growth of a replica's events.
-#[derive(Debug, Clone, Copy, Default, bincode::Encode, bincode::Decode)]
+#[derive(Debug, Clone, Default, bincode::Encode, bincode::Decode)]
 pub struct EventUsage {
+    /// One for each kept measurement. Since level 11.
+    pub summaries: Extension<SummaryUsage>,
     /// The age of the oldest event; zero if there is none.
     pub history: Duration,
     /// Whether any event has been trimmed.
@@ -33,12 +38,39 @@ pub struct EventUsage {
     pub disk_bytes: u64,
 }
 
+/// The size and growth of a replica's summaries of one measurement.
+#[derive(Debug, Clone, Copy, bincode::Encode, bincode::Decode)]
+pub struct SummaryUsage {
+    pub disk_bytes: u64,
+    pub bytes_per_second: f64,
+    /// The time until the first of them expire.
+    pub growth: Duration,
+}
+
 impl Reader {
+    fn summary_usage(&self, now: Timestamp) -> Result<Vec<SummaryUsage>, PartitionError> {
+        let stored = self.entries(&Key::new(Keyspace::SummaryProgress, ""), None, usize::MAX)?;
+        let usage = stored.iter().map(|it| {
+            let progress = SummaryProgress::decode(&it.value)?;
+            let age = now
+                .since(progress.oldest().unwrap_or(now))
+                .clamp(RATE_PERIOD, progress.keep.period.max(RATE_PERIOD));
+            let disk_bytes = self.summary_bytes(Some(progress.keep.id))?;
+            Ok(SummaryUsage {
+                disk_bytes,
+                bytes_per_second: disk_bytes as f64 / age.as_secs_f64(),
+                growth: progress.keep.period.saturating_sub(age),
+            })
+        });
+        usage.collect()
+    }
+
     /// Measures the replica's events. Reads a few dozen blocks.
     ///
     /// # Errors
     /// Fails on a database error or on corrupt or missing rows.
     pub fn event_usage(&self, now: Timestamp) -> Result<EventUsage, PartitionError> {
+        let summaries = self.summary_usage(now)?;
         let oldest = self.oldest_enqueued_at()?.unwrap_or(now);
         let recent = self.sequence_at_or_after(now.saturating_sub(RATE_PERIOD))?;
         self.read(|rows, row| {
@@ -58,6 +90,7 @@ impl Reader {
             };
             let seconds = now.since(since).max(min_period).as_secs_f64();
             Ok(EventUsage {
+                summaries: Extension(summaries.clone()),
                 history: now.since(oldest),
                 is_trimmed,
                 bytes: row.appended_bytes - row.trimmed_bytes,

@@ -114,7 +114,9 @@ fn of_entry(suffix: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionE
             Owner::Source
         }
         Keyspace::Routes | Keyspace::PastTwin | Keyspace::PastTwinIndex => Owner::Source,
-        Keyspace::DeletedDevice | Keyspace::EnrollmentVersion => Owner::Source,
+        Keyspace::DeletedDevice | Keyspace::EnrollmentVersion | Keyspace::SummaryProgress => {
+            Owner::Source
+        }
         Keyspace::PublishRules => Owner::All,
         Keyspace::ProfileUse => Owner::Rebuilt,
         Keyspace::Retained => Owner::Partition(partition_of(

@@ -43,13 +43,13 @@ use roost_model::{
     ConnectionEpoch, DeviceId, ETag, Identity, SequenceNumber, Timestamp, codec, identity_key,
 };
 
-use super::PARTITION;
 use super::alarm::{self, AlarmCursor, HistoryHead};
 use super::clock_steps::ClockSteps;
 use super::gaps::Gaps;
 use super::pending_will::{self, PendingWill};
 use super::routes::RoutesHead;
 use super::rows::Rows;
+use super::{PARTITION, summary};
 use crate::error::PartitionError;
 
 pub(crate) const TAG: u8 = 7;
@@ -231,6 +231,10 @@ pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
             decode_internal::<RetainedLimits>(row).map(drop)
         }
         Keyspace::DeletedDevice => decode_internal::<DeletedDevice>(row).map(drop),
+        Keyspace::Summary => {
+            summary::Series::parse(&key.bytes)?;
+            summary::decode(&decode(key, row)?.value).map(drop)
+        }
         Keyspace::History => decode_internal::<Vec<Connection>>(row).map(drop),
         Keyspace::LastMessage => decode_internal::<Timestamp>(row).map(drop),
         Keyspace::Alarm | Keyspace::PendingAlarm => alarm::decode(&decode(key, row)?).map(drop),

@@ -10,14 +10,14 @@ use roost_model::{DeviceId, IdentityRecord, Level, Precondition, Status, Timesta
 use super::support::{PARTITION, Replica, id, one_shot, update};
 use crate::{DeleteIdentity, Gaps, ReportRun, TrimEvents, UpdateIdentity};
 
-const DAY: Duration = Duration::from_hours(24);
-const PARTITIONS: u16 = PARTITION.0 + 1;
+pub(super) const DAY: Duration = Duration::from_hours(24);
+pub(super) const PARTITIONS: u16 = PARTITION.0 + 1;
 
-fn day(number: u32) -> Timestamp {
+pub(super) fn day(number: u32) -> Timestamp {
     Timestamp(1_800_000_000_000).saturating_add(number * DAY)
 }
 
-fn replica_with_devices<const N: usize>() -> (Replica, [IdentityRecord; N]) {
+pub(super) fn replica_with_devices<const N: usize>() -> (Replica, [IdentityRecord; N]) {
     let mut replica = Replica::new();
     (replica.level, replica.now) = (Level::V0_8, day(0));
     let mut names = (0..)
@@ -48,8 +48,13 @@ fn report(replica: &Replica, devices: &[&DeviceId]) -> (Vec<(f64, bool)>, u64) {
         ..ReadingQuery::default()
     };
     let hub = (PARTITIONS, Gaps::default());
-    let mut run =
-        ReportRun::new(&replica.reader(), hub, query.clone(), Decoders::default()).unwrap();
+    let mut run = ReportRun::new(
+        &replica.reader(),
+        hub,
+        query.clone(),
+        (Decoders::default(), day(30)),
+    )
+    .unwrap();
     let report = std::iter::repeat_with(|| run.step().unwrap())
         .flatten()
         .next()

@@ -16,9 +16,8 @@ time,site,increase (kWh),count,sensors,resets,complete
 2026-02-01T00:00:00+01:00,'=north,210.0,140,5,0,true
 ";
 
-#[tokio::test]
-async fn a_monthly_report_counts_each_reading_once_also_after_a_restore() {
-    let mut site = Site::start("reports").await;
+/// Has six meters send two months, partly twice and out of order, and defines the measurement.
+async fn send_readings(site: &Site) {
     let days = (0..=60).map(|day: u32| json!({"ts": NEW_YEAR + u64::from(day) * 86_400, "kwh": 1000.0 + f64::from(day) * 1.5}));
     let days = Vec::from_iter(days);
     for number in 0..6 {
@@ -34,6 +33,33 @@ async fn a_monthly_report_counts_each_reading_once_also_after_a_restore() {
         }
     }
     site.run("measurement set kwh --unit kWh").await;
+}
+
+/// Replaces the hub's data by a backup that is taken with these options.
+async fn restore(site: &mut Site, options: &str, partitions: &str) {
+    let backup = path_in(site.hub.folder(), &format!("{partitions}.backup"));
+    let config = path_in(site.hub.folder(), "node-1.toml");
+    site.run(format!("backup {backup} {options}").trim_end())
+        .await;
+    site.hub.kill(1);
+    std::fs::remove_dir_all(site.hub.folder().join("node-1")).unwrap();
+    let restore = [
+        "restore",
+        &backup,
+        "--config",
+        &config,
+        "--partitions",
+        partitions,
+    ];
+    site.hub.operator(1).run_locally(&restore).await.unwrap();
+    site.hub.start_node(1);
+    site.hub.until_ready().await;
+}
+
+#[tokio::test]
+async fn a_monthly_report_counts_each_reading_once_also_after_a_restore() {
+    let mut site = Site::start("reports").await;
+    send_readings(&site).await;
     assert_eq!(site.run(&format!("{BY_MONTH} --csv")).await, EXPECTED);
     let sheet = site
         .run(&format!("{BY_MONTH} --spreadsheet --decimal-comma"))
@@ -72,15 +98,7 @@ async fn a_monthly_report_counts_each_reading_once_also_after_a_restore() {
         assert!(error.contains(cause), "{error}");
     }
 
-    let [backup, config] =
-        ["hub.backup", "node-1.toml"].map(|name| path_in(site.hub.folder(), name));
-    site.run(&format!("backup {backup}")).await;
-    site.hub.kill(1);
-    std::fs::remove_dir_all(site.hub.folder().join("node-1")).unwrap();
-    let restore = ["restore", &backup, "--config", &config, "--partitions", "8"];
-    site.hub.operator(1).run_locally(&restore).await.unwrap();
-    site.hub.start_node(1);
-    site.hub.until_ready().await;
+    restore(&mut site, "", "8").await;
     assert_eq!(site.run(&format!("{BY_MONTH} --csv")).await, EXPECTED);
 
     println!("a deleted device's readings are left out, with a warning");
@@ -92,4 +110,59 @@ async fn a_monthly_report_counts_each_reading_once_also_after_a_restore() {
         report["warnings"].to_string().contains("deleted devices"),
         "{report}"
     );
+}
+
+#[tokio::test]
+async fn a_kept_measurement_outlives_its_events_and_restores_into_more_partitions() {
+    let mut site = Site::start("summaries").await;
+    send_readings(&site).await;
+    let report = format!("{BY_MONTH} --csv");
+
+    println!(
+        "keeping begins with the stored events, also those that a restore has left in other partitions"
+    );
+    restore(&mut site, "", "8").await;
+    let saved = site.run("measurement set kwh --keep 10years").await;
+    assert!(saved.contains("in steps of 5m"), "{saved}");
+    assert_eq!(site.run(&report).await, EXPECTED);
+    site.until_shown("measurement list", "2025-12-31  0 seconds")
+        .await;
+
+    println!("the summaries move with their devices, and need no events");
+    restore(&mut site, "--no-events", "12").await;
+    assert_eq!(site.run("telemetry meter-0 --json").await, "");
+    assert_eq!(site.run(&report).await, EXPECTED);
+    let twice = site
+        .json(&format!("{BY_MONTH} --device meter-0 --device meter-0"))
+        .await;
+    assert_eq!(twice["rows"][0]["count"], 31);
+
+    for (options, cause) in [
+        ("set kwh --keep 1year", "--force"),
+        ("set kwh --keep off", "all its summaries"),
+        ("set kwh --scale 2", "its summaries"),
+        ("set kwh --keep 10years --keep-step 1h", "cannot change"),
+        ("set kwh --keep 11years", "10years"),
+        ("delete kwh", "--force"),
+    ] {
+        let error = site
+            .try_run(&format!("measurement {options}"))
+            .await
+            .unwrap_err();
+        assert!(error.to_string().contains(cause), "{error}");
+    }
+    site.run(r#"measurement set kwh --file {"unit":"kWh","sources":[{"path":"readings[*].kwh","time":"ts"}]}"#).await;
+    assert_eq!(site.run(&report).await, EXPECTED);
+
+    println!("a deleted device leaves the rows incomplete until it is forgotten");
+    site.run("device delete meter-0 --yes").await;
+    assert_eq!(site.json(BY_MONTH).await["rows"][0]["complete"], false);
+    let erased = site.run("measurement forget kwh --device meter-0").await;
+    assert_eq!(erased, "erased 61 summaries of meter-0\n");
+    assert_eq!(site.json(BY_MONTH).await["rows"][0]["complete"], true);
+
+    println!("keeping it again does not bring back the deleted summaries");
+    site.run("measurement set kwh --keep off --force").await;
+    site.run("measurement set kwh --keep 10years").await;
+    assert_eq!(site.json(BY_MONTH).await["rows"], json!([]));
 }

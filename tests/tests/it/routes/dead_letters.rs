@@ -104,7 +104,7 @@ async fn a_message_is_skipped_and_all_dead_letters_are_listed_and_sent_again_aft
     until_dead_letters(&hub, name, 0).await;
     let health = until_caught_up(&hub, name).await;
     assert_eq!(sum(&health, "setAsideCount"), 0);
-    assert!(!health.to_string().contains("cannot handle it"), "{health}");
+    assert!(!health.to_string().contains(r#""event":"#), "{health}");
     hook.stop().await.unwrap();
 }
 

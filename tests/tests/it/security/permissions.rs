@@ -85,6 +85,8 @@ GET    /measurements                                                   O S
 GET    /measurements/{name}                                            O S
 PUT    /measurements/{name}                                            O S
 DELETE /measurements/{name}                                            O S
+GET    /measurements/{name}/summaries                                  O S
+DELETE /measurements/{name}/summaries                                  O S
 GET    /decoders                                                       O S
 GET    /decoders/{name}                                                O S
 PUT    /decoders/{name}                                                O S

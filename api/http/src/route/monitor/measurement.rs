@@ -1,7 +1,7 @@
 //! `/measurements`: the definitions that the fleet's table, histories and alarm rules share.
 
 use actix_web::http::StatusCode;
-use roost_admin::measurement::{Measurement, MeasurementPreview};
+use roost_admin::measurement::{Measurement, MeasurementKeep, MeasurementPreview};
 use roost_model::ErrorCode;
 use roost_model::document::{AlarmRules, find_measurement};
 use roost_model::telemetry::{self, PreviewQuery};
@@ -61,7 +61,7 @@ fn visible(call: &Call, mut measurement: telemetry::Measurement) -> telemetry::M
             description = "Stores nothing, and returns a preview with proposals. It also needs `read-events`"),
         ("like" = Option<String>, Query,
             description = "With `dryRun`: propose fields that contain this; by default the name's first four letters"),
-        ("force" = Option<bool>, Query, description = "Allows a change of the readings although rules or endpoints read them"),
+        ("force" = Option<bool>, Query, description = "Allows a change of the readings although they are in use, and a shorter `keep.for`"),
         ("relabel" = Option<bool>, Query, description = "Allows a change of the unit in that case. Nothing is converted"),
         ("If-Match" = Option<String>, Header, description = "Replace it only if it has this ETag; `*` is ignored"),
         ("If-None-Match" = Option<String>, Header, description = "`*`: do not replace a measurement")),
@@ -78,6 +78,12 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     }
     let document: Measurement = call.json().await?;
     let name = name_in_path(&call, document.name.as_deref())?;
+    let keep = document
+        .keep
+        .as_ref()
+        .map(MeasurementKeep::parse)
+        .transpose()
+        .map_err(ApiError::invalid)?;
     if is_dry_run {
         return Box::pin(preview(&call, name, document.into())).await;
     }
@@ -88,7 +94,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let measurement = document.into();
     let saving = call.hub().save_measurement(
         name,
-        &measurement,
+        (&measurement, keep),
         precondition(call.headers()),
         consent(&call)?,
     );
@@ -100,7 +106,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
                 format!("{error}{}", effects.unwrap_or_default()),
             ))
         }
-        result => tagged(name, result.map(|()| measurement)?),
+        result => tagged(name, result?),
     }
 }
 
@@ -127,8 +133,14 @@ async fn describe_change(
             );
         }
     }
-    if call.require_all_events("a sample").is_ok() {
-        for (when, measurement) in [("Now", &hub.measurement(name)?), ("Afterwards", changed)] {
+    let present = hub.measurement(name)?;
+    let is_same = (
+        &present.unit,
+        present.extends(changed),
+        changed.extends(&present),
+    ) == (&changed.unit, true, true);
+    if !is_same && call.require_all_events("a sample").is_ok() {
+        for (when, measurement) in [("Now", &present), ("Afterwards", changed)] {
             let query = PreviewQuery::new(name, measurement.clone(), None);
             let sources = hub.preview_measurement(&query).await?.sources;
             let invalid: u64 = sources.iter().map(|it| it.invalid).sum();
@@ -155,13 +167,15 @@ async fn describe_change(
 
 /// Deletes a measurement. Stored events stay. Roost extension.
 #[cfg_attr(test, utoipa::path(delete, path = "/measurements/{name}", operation_id = "deleteMeasurement",
-    params(("If-Match" = Option<String>, Header, description = "Delete it only if it has this ETag")),
-    responses((status = 204), (status = 404), (status = 409, description = "Alarm rules or endpoints read it"), (status = 412), (status = 503))))]
+    params(("force" = Option<bool>, Query, description = "Allows deleting its summaries"),
+        ("If-Match" = Option<String>, Header, description = "Delete it only if it has this ETag")),
+    responses((status = 204), (status = 404), (status = 409, description = "Alarm rules or endpoints read it, or it is kept"), (status = 412), (status = 503))))]
 pub(crate) async fn delete(call: Call) -> HandlerResult {
-    Box::pin(
-        call.hub()
-            .delete_measurement(call.params.get("name"), precondition(call.headers())),
-    )
+    Box::pin(call.hub().delete_measurement(
+        call.params.get("name"),
+        precondition(call.headers()),
+        consent(&call)?,
+    ))
     .await?;
     respond::no_content()
 }

@@ -1,5 +1,7 @@
 //! `/readings`: a measurement's readings from many devices, aggregated by step and group.
 
+use std::ops::Range;
+
 use actix_web::HttpResponse;
 use actix_web::http::header::CONTENT_TYPE;
 use roost_admin::readings::Report;
@@ -98,17 +100,7 @@ pub(super) fn parse_query(
             .and_then(Zone::of_time)
             .unwrap_or_default(),
     };
-    let bound = |name| {
-        let time = parameters
-            .get(name)?
-            .map(|text| zone.parse_bound(text))
-            .transpose();
-        time.map_err(|error| invalid(name, error.to_string()))
-    };
-    let times = bound("from")?.unwrap_or(Timestamp::NEVER)..bound("to")?.unwrap_or(Timestamp::MAX);
-    if times.start > times.end {
-        return Err(ApiError::invalid("from must not be after to"));
-    }
+    let times = parse_times(parameters, &zone)?;
     let length = parameters.get("step")?.map(str::parse).transpose();
     let query = ReadingQuery {
         measurement: call.hub().measurement(name)?,
@@ -122,6 +114,22 @@ pub(super) fn parse_query(
         ..ReadingQuery::default()
     };
     Ok((name.to_owned(), query))
+}
+
+/// Returns the range between the parameters `from` and `to`.
+pub(super) fn parse_times(parameters: &Query, zone: &Zone) -> Result<Range<Timestamp>, ApiError> {
+    let bound = |name| {
+        let time = parameters
+            .get(name)?
+            .map(|text| zone.parse_bound(text))
+            .transpose();
+        time.map_err(|error| ApiError::invalid(format!("{name} {error}")))
+    };
+    let times = bound("from")?.unwrap_or(Timestamp::NEVER)..bound("to")?.unwrap_or(Timestamp::MAX);
+    if times.start > times.end {
+        return Err(ApiError::invalid("from must not be after to"));
+    }
+    Ok(times)
 }
 
 /// Returns the distinct aggregates that a request names, or else `default`.

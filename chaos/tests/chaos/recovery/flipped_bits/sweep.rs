@@ -8,7 +8,9 @@ use anyhow::{Context as _, ensure};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
+use reqwest::Method;
 use roost_chaos::harness::{Fleet, ServiceClient, Timeout, until};
+use serde_json::{Value, json};
 
 use crate::recovery::files::{self, copy_folder};
 use crate::recovery::hub::Hub;
@@ -29,14 +31,29 @@ pub(super) struct Flip {
     pub(super) has_events: bool,
 }
 
-/// Starts a hub with an upload, and with devices in both partitions.
+/// Starts a hub with an upload and a summary, and with devices in both partitions.
 pub(super) async fn start_hub(name: &str, nodes: u16) -> anyhow::Result<Hub> {
     let mut hub = Hub::with_partitions(name, nodes, PARTITIONS).await?;
     for _ in 0..5 {
         hub.add_device(1).await?;
     }
     ensure!(hub.upload(1, UPLOAD, UPLOAD_BYTES).await?.is_success());
+    hub.send_from(&hub.devices[..1], 1, br#"{"t": 21.5, "ts": 1798761600}"#)
+        .await?;
+    let kept = json!({"sources": [{"path": "t", "time": "ts"}], "keep": {"for": "10years"}});
+    let owner = hub.fleet.service(1)?;
+    owner
+        .call::<Value>(Method::PUT, "/measurements/t", Some(&kept))
+        .await?;
     Ok(hub)
+}
+
+/// Fails if the summary cannot be read, and panics if it has changed.
+pub(super) async fn check_summary(owner: &ServiceClient) -> anyhow::Result<()> {
+    let path = "/readings?measurement=t&aggregate=sum&from=2027-01-01&to=2027-01-02";
+    let report: Value = owner.call(Method::GET, path, None).await?;
+    assert_eq!(report["rows"][0]["sum"], 21.5, "{report}");
+    Ok(())
 }
 
 /// Has every device send an event that cannot be compressed.

@@ -4,12 +4,12 @@ use anyhow::bail;
 use clap::Args;
 use reqwest::Method;
 use roost::output::{Paint, outln, pretty_json};
-use roost_admin::measurement::{Measurement, MeasurementPreview};
+use roost_admin::measurement::{Measurement, MeasurementKeep, MeasurementPreview};
 use roost_model::telemetry;
 use serde_json::{Map, Value, json};
 
-use super::preview;
 use super::source::SourceArgs;
+use super::{preview, summaries};
 use crate::cli::input;
 use crate::service::{Received, ServiceClient, TargetArgs};
 
@@ -38,10 +38,16 @@ pub(super) struct SetArgs {
     /// A reading above this is invalid
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     max: Option<serde_json::Number>,
-    /// Change readings although rules or endpoints read them, or save the sources that were found despite warnings
+    /// Keep summaries for this long after the events have expired, up to 10years; off deletes them
+    #[arg(long, value_name = "DURATION")]
+    keep: Option<String>,
+    /// The step of the summaries, which cannot change later [default: 5m]
+    #[arg(long, value_name = "DURATION", requires = "keep", value_parser = ["1m", "5m", "1h"])]
+    keep_step: Option<String>,
+    /// Change readings that are in use, shorten --keep, or save the sources that were found despite warnings
     #[arg(long)]
     force: bool,
-    /// Change the unit although rules or endpoints read the measurement; nothing is converted
+    /// Change the unit although the measurement is in use; nothing is converted
     #[arg(long)]
     relabel: bool,
     /// Save nothing; only show the preview
@@ -68,6 +74,13 @@ impl SetArgs {
             ("decimals", json!(self.decimals)),
             ("min", json!(self.min)),
             ("max", json!(self.max)),
+            (
+                "keep",
+                json!(self.keep.clone().map(|period| MeasurementKeep {
+                    period,
+                    step: self.keep_step.clone()
+                })),
+            ),
         ];
         definition.extend(
             options
@@ -94,7 +107,12 @@ impl SetArgs {
             outln!("{}", pretty_json(&saved)?);
             return Ok(());
         }
-        outln!("{} {}", Paint::stdout().good("saved"), self.name);
+        let kept = saved
+            .keep
+            .as_ref()
+            .map(summaries::describe)
+            .unwrap_or_default();
+        outln!("{} {}{kept}", Paint::stdout().good("saved"), self.name);
         // A preview needs more rights than saving.
         match self.preview(&client, &definition).await {
             Ok(found) => self.print_preview(&definition, &found)?,

@@ -2,14 +2,16 @@
 //! that read it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::{AlarmRule, AlarmRules, ValueTrigger, check_name, invalid};
 use crate::body::{Decoder, Decoders};
 use crate::codec;
 use crate::condition::{AlarmCondition, Input, WindowSpan};
 use crate::document::InvalidDocument;
+use crate::duration::to_text;
 use crate::nearest::{Reach, nearest};
-use crate::telemetry::Measurement;
+use crate::telemetry::{Keep, Measurement};
 use crate::time::Timestamp;
 
 const MAX_MEASUREMENTS: usize = 64;
@@ -47,7 +49,7 @@ pub fn find_measurement<'m>(
 
 impl AlarmRules {
     /// Adds or replaces a measurement. Unless the definition [extends](Measurement::extends) the one before, the rules that
-    /// read it get new revisions.
+    /// read it get new revisions. It stays [kept](Self::keep_measurement) as it was.
     ///
     /// # Errors
     /// Fails if the definition is invalid or exceeds a limit. The rules must then be discarded.
@@ -57,14 +59,57 @@ impl AlarmRules {
         measurement: &Measurement,
         now: Timestamp,
     ) -> Result<(), InvalidDocument> {
-        let replaced = self
-            .measurements
-            .insert(name.to_owned(), measurement.clone());
+        let (replaced, mut saved) = (self.measurements.remove(name), measurement.clone());
+        if let Some(earlier) = &replaced {
+            saved.keep = earlier.keep.clone();
+            if !earlier.extends(&saved) || !saved.extends(earlier) {
+                saved.keep.0.iter_mut().for_each(|it| it.revision += 1);
+            }
+        }
+        self.measurements.insert(name.to_owned(), saved);
         self.check_measurements()?;
         if replaced.is_some_and(|earlier| !measurement.extends(&earlier)) {
             self.renew(self.rules_on(name), now);
         }
         Ok(())
+    }
+
+    /// Keeps the summaries of a measurement for `period`, or none if that is zero. Without `step`, that stays as it is.
+    ///
+    /// # Errors
+    /// Fails if either is invalid, or the step differs from the one before. The rules must then be discarded.
+    pub fn keep_measurement(
+        &mut self,
+        name: &str,
+        (period, step): (Duration, Option<Duration>),
+        now: Timestamp,
+    ) -> Result<(), InvalidDocument> {
+        let mut measurement = find_measurement(&self.measurements, name)?.clone();
+        let earlier = measurement.keep.0.pop();
+        if !period.is_zero() {
+            let keep = earlier.unwrap_or_else(|| Keep {
+                id: self.unused_time(now),
+                period,
+                step: step.unwrap_or(Keep::DEFAULT_STEP),
+                revision: 0,
+            });
+            if step.is_some_and(|it| it != keep.step) {
+                return invalid(format!(
+                    "{name} is kept in steps of {}, which cannot change: define another measurement",
+                    to_text(keep.step)
+                ));
+            }
+            self.last_created_at = self.last_created_at.max(keep.id);
+            measurement.keep.0.push(Keep { period, ..keep });
+        }
+        self.measurements.insert(name.to_owned(), measurement);
+        self.check_measurements()
+    }
+
+    /// Returns the kept measurements with their names.
+    pub fn kept(&self) -> impl Iterator<Item = (&str, &Measurement, Keep)> {
+        let all = self.measurements.iter();
+        all.filter_map(|(name, it)| Some((name.as_str(), it, *it.keep.get()?)))
     }
 
     /// Adds, replaces or removes a decoder. If it changes one, the rules on measurements get new revisions.
@@ -83,6 +128,8 @@ impl AlarmRules {
         if replaced.is_some_and(|earlier| Some(&earlier) != decoder) {
             let rules = self.measurements.keys().flat_map(|it| self.rules_on(it));
             self.renew(rules.collect(), now);
+            let kept = self.measurements.values_mut().flat_map(|it| &mut it.keep.0);
+            kept.for_each(|it| it.revision += 1);
         }
         self.compile_decoders().map(drop)
     }

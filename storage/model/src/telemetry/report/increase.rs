@@ -143,6 +143,6 @@ fn rises(readings: &[Reading]) -> Vec<Rise> {
     readings.array_windows().map(rise).collect()
 }
 
-fn is_reset(before: f64, after: f64) -> bool {
+pub(super) fn is_reset(before: f64, after: f64) -> bool {
     before - after > MAX_JITTER * before.abs()
 }

@@ -15,13 +15,15 @@ use crate::twin::{ObjectRef, ValueRef};
 /// The valid readings of one device in the order of their arrival.
 #[derive(Debug)]
 pub struct DeviceReadings {
-    device: DeviceId,
+    pub(super) device: DeviceId,
     /// The value of each [`GroupKey`] but the sensor.
     group: Vec<Option<String>>,
     /// From the device's creation until it was disabled. Its counters are expected to have readings meanwhile.
-    in_service: Range<Timestamp>,
+    pub(super) in_service: Range<Timestamp>,
     sensors: BTreeMap<String, Sensor>,
-    has_unreadable: bool,
+    pub(super) has_unreadable: bool,
+    /// Whether a sensor was added from its summaries.
+    pub(super) has_summaries: bool,
 }
 
 impl DeviceReadings {
@@ -42,6 +44,7 @@ impl DeviceReadings {
             in_service,
             sensors: BTreeMap::new(),
             has_unreadable: false,
+            has_summaries: false,
         }
     }
 
@@ -108,7 +111,7 @@ impl DeviceReadings {
         query: &ReadingQuery,
         report: &mut Report,
     ) -> Result<bool, String> {
-        let has_unreadable = std::mem::take(&mut self.has_unreadable);
+        let has_unreadable = std::mem::take(&mut self.has_unreadable) && !self.has_summaries;
         let Some((name, sensor)) = self.sensors.pop_first() else {
             // If none of its messages can be read, the device may have readings at any time.
             let mut group = Group::default();
@@ -118,11 +121,16 @@ impl DeviceReadings {
             return report.add(self.group.clone(), group).map(|()| false);
         };
         let group = sensor.summarize(query, (&self.device, &self.in_service), report)?;
+        report.add(self.key_of(query, name), group).map(|()| true)
+    }
+
+    /// Returns the group of one of the device's sensors.
+    pub(super) fn key_of(&self, query: &ReadingQuery, sensor: String) -> Vec<Option<String>> {
         let mut key = self.group.clone();
         if let Some(index) = query.by.iter().position(|it| *it == GroupKey::Sensor) {
-            key[index] = Some(name).filter(|it| !it.is_empty());
+            key[index] = Some(sensor).filter(|it| !it.is_empty());
         }
-        report.add(key, group).map(|()| true)
+        key
     }
 }
 

@@ -30,7 +30,7 @@ pub(super) struct Reading {
 }
 
 /// The steps of one sensor, with the one that was last used.
-struct SensorSteps<'q> {
+pub(super) struct SensorSteps<'q> {
     query: &'q ReadingQuery,
     group: Group,
     current: Range<Timestamp>,
@@ -73,61 +73,56 @@ impl Sensor {
         (device, in_service): (&DeviceId, &Range<Timestamp>),
         report: &mut Report,
     ) -> Result<Group, String> {
-        let mut note = |kind, cause, mut times: Vec<Timestamp>| {
-            times.retain(|time| query.times.contains(time));
-            let example = || format!("{device} at {}{cause}", query.steps.zone.format(times[0]));
-            report.note(kind, times.len() as u64, example);
-        };
         let mut readings = self.needed;
         readings.extend(self.nearest.into_iter().flatten());
-        note(
+        let mut steps = SensorSteps::new(query);
+        let conflicts = (
             Caveat::Conflict,
             ", which repeats that time with another value",
-            remove_repeats(&mut readings),
         );
-        let mut steps = SensorSteps {
-            query,
-            group: Group::default(),
-            current: Range::default(),
-        };
+        steps.note(conflicts, remove_repeats(&mut readings), device, report);
         for reading in readings.iter().filter(|it| query.times.contains(&it.time)) {
             let summary = steps.at(reading.time);
             summary.push(reading.time, reading.value);
             summary.is_doubtful |= reading.is_doubtful;
         }
         if query.has_increase {
-            let is_silent = steps.group.steps.is_empty();
-            let counter = Counter::of(&Vec::from_iter(
-                readings.iter().map(|it| (it.time, it.value)),
-            ));
-            counter
-                .rises
-                .iter()
-                .try_for_each(|rise| steps.add_rise(rise))?;
-            note(Caveat::Outlier, "", counter.outliers);
-            note(Caveat::Jump, "", Vec::from_iter(counter.jump));
-            let negative = steps.mark_negative();
-            note(
-                Caveat::Fall,
-                "",
-                if counter.falls.is_empty() {
-                    negative
-                } else {
-                    counter.falls
-                },
-            );
-            steps.add_gaps(&readings, in_service);
-            let is_missing = is_silent && !steps.group.gaps.is_empty();
-            report.note(Caveat::SilentCounter, is_missing.into(), || {
-                device.to_string()
-            });
+            let is_silent = steps.count() == 0;
+            let points = Vec::from_iter(readings.iter().map(|it| (it.time, it.value)));
+            steps.add_counter(Counter::of(&points), device, report)?;
+            let span = points
+                .first()
+                .zip(points.last())
+                .map(|(first, last)| [first.0, last.0]);
+            steps.add_absence(span, is_silent, (device, in_service), report);
         }
-        Ok(steps.group)
+        Ok(steps.into_group())
     }
 }
 
-impl SensorSteps<'_> {
-    fn at(&mut self, time: Timestamp) -> &mut Summary {
+impl<'q> SensorSteps<'q> {
+    pub(super) fn new(query: &'q ReadingQuery) -> Self {
+        Self {
+            query,
+            group: Group::default(),
+            current: Range::default(),
+        }
+    }
+
+    pub(super) fn into_group(self) -> Group {
+        self.group
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.group.steps.len()
+    }
+
+    /// Returns the end of the step that [`Self::at`] has last returned.
+    pub(super) fn end_of_current(&self) -> Timestamp {
+        self.current.end
+    }
+
+    pub(super) fn at(&mut self, time: Timestamp) -> &mut Summary {
         if !self.current.contains(&time) {
             self.current = self.query.step_at(time);
         }
@@ -139,6 +134,76 @@ impl SensorSteps<'_> {
             .steps
             .entry(self.current.start)
             .or_insert_with(empty)
+    }
+
+    /// Makes the steps of these times incomplete.
+    pub(super) fn add_gap(&mut self, times: Range<Timestamp>) {
+        self.group.add_gap(self.query, times);
+    }
+
+    /// Adds the rises of a counter, and its caveats to `report`.
+    pub(super) fn add_counter(
+        &mut self,
+        counter: Counter,
+        device: &DeviceId,
+        report: &mut Report,
+    ) -> Result<(), String> {
+        counter
+            .rises
+            .iter()
+            .try_for_each(|rise| self.add_rise(rise))?;
+        self.note((Caveat::Outlier, ""), counter.outliers, device, report);
+        self.note(
+            (Caveat::Jump, ""),
+            Vec::from_iter(counter.jump),
+            device,
+            report,
+        );
+        let negative = self.mark_negative();
+        let falls = if counter.falls.is_empty() {
+            negative
+        } else {
+            counter.falls
+        };
+        self.note((Caveat::Fall, ""), falls, device, report);
+        Ok(())
+    }
+
+    /// Records when a counter was in service before its first reading and after its last. `span` has their times.
+    pub(super) fn add_absence(
+        &mut self,
+        span: Option<[Timestamp; 2]>,
+        is_silent: bool,
+        (device, in_service): (&DeviceId, &Range<Timestamp>),
+        report: &mut Report,
+    ) {
+        let gaps = match span {
+            Some([first, last]) => [in_service.start..first, last..in_service.end],
+            None => [in_service.clone(), Range::default()],
+        };
+        gaps.into_iter().for_each(|gap| self.add_gap(gap));
+        let is_missing = is_silent && !self.group.gaps.is_empty();
+        report.note(Caveat::SilentCounter, is_missing.into(), || {
+            device.to_string()
+        });
+    }
+
+    /// Counts those of a caveat's times that lie within the range.
+    fn note(
+        &self,
+        (kind, cause): (Caveat, &str),
+        mut times: Vec<Timestamp>,
+        device: &DeviceId,
+        report: &mut Report,
+    ) {
+        times.retain(|time| self.query.times.contains(time));
+        let example = || {
+            format!(
+                "{device} at {}{cause}",
+                self.query.steps.zone.format(times[0])
+            )
+        };
+        report.note(kind, times.len() as u64, example);
     }
 
     /// Splits a rise among its steps, in proportion to time.
@@ -173,16 +238,6 @@ impl SensorSteps<'_> {
             summary.is_doubtful = true;
             self.query.times.start.max(*start)
         }))
-    }
-
-    /// Records when a counter was in service before its first reading and after its last.
-    fn add_gaps(&mut self, readings: &[Reading], in_service: &Range<Timestamp>) {
-        let gaps = match readings.first().zip(readings.last()) {
-            Some((first, last)) => [in_service.start..first.time, last.time..in_service.end],
-            None => [in_service.clone(), Range::default()],
-        };
-        gaps.into_iter()
-            .for_each(|gap| self.group.add_gap(self.query, gap));
     }
 }
 

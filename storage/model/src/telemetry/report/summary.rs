@@ -34,7 +34,7 @@ pub(super) struct Summary {
 #[derive(Debug, Clone, Copy, Encode, Decode)]
 pub(super) struct Readings {
     pub(super) stats: ReadingStats,
-    sum: f64,
+    pub(super) sum: f64,
     pub(super) first: (Timestamp, f64),
     pub(super) last: (Timestamp, f64),
 }
@@ -60,9 +60,14 @@ impl Aggregate {
 
 impl Summary {
     pub(super) fn push(&mut self, time: Timestamp, value: f64) {
+        self.append(&Readings::of(time, value));
+    }
+
+    /// Adds readings of the same sensor.
+    pub(super) fn append(&mut self, later: &Readings) {
         match &mut self.readings {
-            Some(all) => all.push(time, value),
-            None => self.readings = Some(Readings::of(time, value)),
+            Some(all) => all.append(later),
+            None => self.readings = Some(*later),
         }
     }
 
@@ -98,13 +103,17 @@ impl Readings {
 
     /// Adds a reading, which follows those with the same time.
     pub(super) fn push(&mut self, time: Timestamp, value: f64) {
-        self.stats.merge(ReadingStats::of(value));
-        self.sum += value;
-        if time < self.first.0 {
-            self.first = (time, value);
+        self.append(&Self::of(time, value));
+    }
+
+    fn append(&mut self, later: &Self) {
+        self.stats.merge(later.stats);
+        self.sum += later.sum;
+        if later.first.0 < self.first.0 {
+            self.first = later.first;
         }
-        if time >= self.last.0 {
-            self.last = (time, value);
+        if later.last.0 >= self.last.0 {
+            self.last = later.last;
         }
     }
 

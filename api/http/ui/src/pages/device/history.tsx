@@ -20,8 +20,17 @@ import { iso, type Period, rangeOf } from "./period";
 import { Charts, LatestValues, useLatest } from "./readings";
 import type { Subject } from "./subject";
 
-const SPANS = new Map(Object.entries({ "15m": 15 * MINUTE, "1h": HOUR, "24h": DAY, "7d": 7 * DAY, "30d": 30 * DAY }));
-export const SPAN_LABELS = { "15m": "15 min", "1h": "1 h", "24h": "24 h", "7d": "7 days", "30d": "30 days" };
+const SPANS = new Map(
+  Object.entries({ "15m": 15 * MINUTE, "1h": HOUR, "24h": DAY, "7d": 7 * DAY, "30d": 30 * DAY, "365d": 365 * DAY }),
+);
+export const SPAN_LABELS = {
+  "15m": "15 min",
+  "1h": "1 h",
+  "24h": "24 h",
+  "7d": "7 days",
+  "30d": "30 days",
+  "365d": "1 year",
+};
 
 export function periodIn({ since = "", from = "", to = "" }: Place["params"]): Period {
   const range = { from: Date.parse(from), to: Date.parse(to) };

@@ -1,12 +1,12 @@
 // A device's measurements, each in a chart with a line for each sensor.
 import type { VNode } from "preact";
 import { measurementOperand } from "../../core/field-name";
-import { clock, plural } from "../../core/format";
+import { clock, NONE, plural } from "../../core/format";
 import { api, retryThrottled } from "../../core/http";
 import { useLoad } from "../../core/load";
 import { encode, withParams } from "../../core/location";
-import { type Measurement, useMeasurements, withUnit } from "../../core/measurements";
-import { DAY, type Range, SECOND } from "../../core/scale";
+import { definitionOf, type Measurement, useMeasurements, withUnit } from "../../core/measurements";
+import { DAY, HOUR, MINUTE, type Range, SECOND } from "../../core/scale";
 import { now } from "../../core/session";
 import { Chart, type Point } from "../../parts/chart";
 import { ErrorNotice } from "../../parts/layout";
@@ -19,10 +19,13 @@ import { iso, longestGap, type Period, rangeAround, rangeOf, seriesRefresh, seri
 import type { Subject } from "./subject";
 
 const MOST_LINES = 12;
+const KEPT_STEPS: Record<string, number | undefined> = { "1m": MINUTE, "5m": 5 * MINUTE, "1h": HOUR };
 
 interface Measured {
   /** The measurements that the device sends. */
   definitions: Measurement[];
+  /** The other kept measurements, of which the device may have summaries. */
+  silent: Measurement[];
   /** The device's rows of the fleet's table, which have each sensor's latest readings. */
   rows: FleetDevice[];
   isReady: boolean;
@@ -39,7 +42,8 @@ export function useMeasured(id: string | false): Measured {
   });
   const rows = data ?? [];
   const definitions = all.filter(({ name }) => rows.some(({ readings }) => readings?.[name]));
-  return { definitions, rows, isReady: !key || Boolean(data ?? error) };
+  const silent = data ? all.filter((one) => one.keep && !definitions.includes(one)) : [];
+  return { definitions, silent, rows, isReady: !key || Boolean(data ?? error) };
 }
 
 /** Returns the range of the last messages, from the oldest reading in them if that has a time of its own. */
@@ -71,7 +75,12 @@ export function withLatest(points: Point[], latest: Point[], { from, to }: Range
 
 /** Returns a point for each sensor and step, the oldest first. A point's line is its sensor. */
 export async function loadReadings(id: string, name: string, range: Range, isWanted: () => boolean): Promise<Point[]> {
-  const query = { measurement: name, from: iso(range.from), to: iso(range.to), step: `${seriesStep(range) / SECOND}s` };
+  const keptStep = KEPT_STEPS[definitionOf(measurementOperand(name))?.keep?.step ?? ""] ?? 1;
+  // Summaries serve only whole kept steps. A short range that events may still cover keeps its finer steps.
+  const unit = range.from < now() - DAY - MINUTE || seriesStep(range) >= keptStep ? keptStep : 1;
+  const [from, to] = [Math.floor(range.from / unit) * unit, Math.ceil(range.to / unit) * unit];
+  const step = `${Math.max(seriesStep(range), unit) / SECOND}s`;
+  const query = { measurement: name, from: iso(from), to: iso(to), step };
   const entries: Reading[] = [];
   let page: ReadingPage | undefined;
   do {
@@ -108,7 +117,7 @@ interface Props {
   onZoom: (range: Range) => void;
 }
 
-export function MeasurementChart({ subject, definition, rows, period, rules, onZoom }: Props): VNode {
+export function MeasurementChart({ subject, definition, rows, period, rules, onZoom }: Props): VNode | null {
   const { name } = definition;
   const latest = latestPoints(rows, name);
   const times = latest.map(({ time }) => time);
@@ -121,6 +130,7 @@ export function MeasurementChart({ subject, definition, rows, period, rules, onZ
     seriesRefresh(period),
   );
   const { range = { from: now() - DAY, to: now() }, points: all = [] } = data ?? {};
+  if (!latest.length && !all.length && !error) return null;
   const alarmed = rules.flatMap((rule) => rule.alarms.map(({ sensor }) => sensor));
   const sensors = [...new Set([...latest, ...all].map(({ line = "" }) => line))].sort();
   const lines = [...new Set([...sensors.filter((sensor) => alarmed.includes(sensor)), ...sensors])].slice(0, MOST_LINES);
@@ -128,9 +138,10 @@ export function MeasurementChart({ subject, definition, rows, period, rules, onZ
   const gaps = [...Map.groupBy(points, ({ line }) => line).values()].map((own) => longestGap(range, own));
   const format = (value: number): string => withUnit(value, definition);
   const values = latest.map(({ value }) => value);
-  const value = [...new Set([Math.min(...values), Math.max(...values)].map(format))].join(" to ");
+  const extremes = values.length ? [Math.min(...values), Math.max(...values)] : [];
+  const value = [...new Set(extremes.map(format))].join(" to ") || NONE;
   const note = [
-    `Latest, at ${clock(Math.max(...times))}`,
+    times.length > 0 && `Latest, at ${clock(Math.max(...times))}`,
     lines.length < sensors.length && `${lines.length} of ${plural(sensors.length, "sensor")} drawn`,
     data && !points.length && "No values in this range",
   ];

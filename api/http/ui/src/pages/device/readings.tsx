@@ -137,7 +137,8 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
   // The order is decided once, so that charts do not move while they are read.
   const sample = useApi<TelemetryPage>(!field && latest.length > 0 && `/devices/${path}/telemetry?fields=true`, 0);
   const ordered = sample.data || sample.error ? chartedFields(id, latest, sample.data?.events ?? [], deviceRules) : [];
-  const { definitions, rows, isReady } = useMeasured(!module && !field && id);
+  const { definitions, silent, rows, isReady } = useMeasured(!module && !field && id);
+  const measured = period ? [...definitions, ...silent] : definitions;
   const sources = definitions.flatMap(sourcesOf);
   const others = isReady ? ordered.filter((name) => !sources.some((source) => selects(source, name, id))) : [];
   const names = field ? [field] : others.slice(0, MOST_CHARTS);
@@ -190,9 +191,9 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
     <>
       <ErrorNotice error={error} />
       {key && !data && !error && <div class="card empty soft loading">Loading…</div>}
-      {(data || definitions.length > 0) && (
+      {(data || measured.length > 0) && (
         <div class="charts wide">
-          {definitions.map((definition) => (
+          {measured.map((definition) => (
             <MeasurementChart
               key={definition.name}
               {...{ subject, definition, rows, period }}

@@ -22,6 +22,7 @@ import { addColumn } from "./columns";
 /** A source with more sensors lists them only while it is edited. */
 const MOST_LISTED_SENSORS = 6;
 const MOST_DECIMALS = 12;
+const YEARLY_SIZES: Record<string, string | undefined> = { "1m": "6.4 MB", "5m": "1.3 MB", "1h": "0.2 MB" };
 const SOURCE_FIELDS: (Input & { name: keyof MeasurementSource })[] = [
   { name: "topic", label: "Topic" },
   { name: "path", label: "Path", hint: "In power[{sensor}], each position is a sensor." },
@@ -168,6 +169,10 @@ function toDecimals(text?: string): number | undefined {
   throw new FieldError("decimals", `Enter a whole number from 0 to ${MOST_DECIMALS}`);
 }
 
+const keepHint = (step = "5m"): string =>
+  `Charts and reports then reach back beyond the stored messages, in steps of ${step}. ` +
+  `Each sensor takes about ${YEARLY_SIZES[step]} a year. Leave it empty to keep nothing.`;
+
 async function definitionEditor(name: string, like?: string): Promise<EditorProps> {
   const [{ name: _, ...stored }, headers] = await readForEdit<Definition>(route(name)).catch((error: Failure) =>
     error.status === 404 ? ([{ sources: [] } as Definition, ONLY_NEW] as const) : Promise.reject(error),
@@ -186,6 +191,7 @@ async function definitionEditor(name: string, like?: string): Promise<EditorProp
     min: toNumber(values.min),
     max: toNumber(values.max),
     sources: tickedSources(candidates, stored.sources.length, values),
+    keep: values.keep?.trim() ? { for: values.keep.trim() } : stored.keep && { for: "off" },
   });
   const number = (name: "decimals" | "min" | "max", label: string): Input => ({
     name,
@@ -196,6 +202,8 @@ async function definitionEditor(name: string, like?: string): Promise<EditorProp
   });
   // A consent is offered only after the hub has said what the change would affect.
   const offered = new Set<Consent>();
+  const consentLabel = (consent: Consent): string =>
+    consent === "force" && stored.keep ? "Make this change, although the measurement is kept" : CONSENTS[consent];
   const askForConsent = (error: Failure, values: Fields): never => {
     if (error.status !== 409 || isNew) throw error;
     const isRelabelled = stored.unit && stored.unit !== toDefinition(values).unit;
@@ -213,7 +221,15 @@ async function definitionEditor(name: string, like?: string): Promise<EditorProp
       ...candidates.flatMap((candidate, index) => candidateInputs(candidate, index, values)),
       { ...number("min", "Lowest valid value"), hint: "Values outside this range are ignored." },
       number("max", "Highest valid value"),
-      ...[...offered].map((consent): Input => ({ name: consent, label: CONSENTS[consent], type: "checkbox" })),
+      {
+        name: "keep",
+        label: "Keep for",
+        initial: stored.keep?.for,
+        suggestions: ["90days", "2years", "10years"],
+        refusal: /^keep\./,
+        hint: keepHint(stored.keep?.step),
+      },
+      ...[...offered].map((consent): Input => ({ name: consent, label: consentLabel(consent), type: "checkbox" })),
     ],
     command(values) {
       const flags = { file: "-", relabel: Boolean(values.relabel), force: Boolean(values.force) };
@@ -266,10 +282,14 @@ export function measurementOffer(field: string, id?: string): Content {
   );
 }
 
-const buttons = ({ name }: Measurement): Content => [
+const buttons = ({ name, keep }: Measurement): Content => [
   editorButton("Edit", `Edit ${name}`, () => definitionEditor(name)),
-  confirmButton("Delete", name, "No message is deleted.", roost("measurement delete", [name]), () =>
-    remove(route(name)),
+  confirmButton(
+    "Delete",
+    name,
+    keep ? `Its summaries of up to ${keep.for} are deleted for good. Messages stay.` : "No message is deleted.",
+    roost("measurement delete", [name], { force: Boolean(keep) }),
+    () => remove(withParams(route(name), { force: keep && "true" })),
   ),
 ];
 
@@ -287,6 +307,7 @@ export const Measurements = ({ definitions }: { definitions: Measurement[] }): C
         columns={[
           ["Name", (row) => <b>{row.name}</b>],
           ["Unit", (row) => row.unit],
+          definitions.some((row) => row.keep) && ["Kept for", (row) => row.keep?.for ?? NONE],
           ["Sources", sourceList, "wide"],
           may("write-configurations") && ["Actions", buttons, "actions"],
         ]}
