@@ -11,7 +11,7 @@ use super::{Leadership, ServeAtLeader};
 use crate::ask::{self, NODE_REQUEST_TIMEOUT};
 use crate::wire::entries::ReadEntries;
 use crate::wire::error::{Refused, storage_error};
-use crate::wire::events::{EventRange, ReadEvents, ReadFrom, ReadGaps};
+use crate::wire::events::{EventRange, PartitionInfo, ReadEvents, ReadFrom, ReadGaps};
 use crate::wire::fleet::ComputeReport;
 use crate::wire::request::Answer;
 
@@ -56,13 +56,22 @@ async fn compute(leadership: &Leadership, request: ComputeReport) -> Result<Repo
     let former: FormerPartitions = leadership.context.stored();
     let (count, from) = (leadership.context.partition_count(), query.arrivals().start);
     let gaps = leadership.read(Reader::gaps_from_start).await?;
-    let hub = (count, leadership.context.with_initial_gap(gaps));
+    let mut sources = Vec::new();
+    for source in former.sources_of(leadership.partition(), count) {
+        sources.push((source, Box::pin(expiry_of(leadership, source)).await?));
+    }
+    let former_expiry = sources.iter().map(|it| it.1).max().unwrap_or_default();
+    let hub = (
+        count,
+        leadership.context.with_initial_gap(gaps),
+        former_expiry,
+    );
     let now = leadership.now();
     let run =
         leadership.read(move |reader| Ok(ReportRun::new(reader, hub, query, (decoders, now))));
     let mut run = Box::new(run.await?.map_err(refusal)?);
-    for source in former.sources_of(leadership.partition(), count) {
-        run = add_former_events(leadership, source, from, run).await?;
+    for (source, expiry) in sources {
+        run = add_former_events(leadership, source, (from, expiry), run).await?;
     }
     loop {
         let report;
@@ -73,43 +82,53 @@ async fn compute(leadership: &Leadership, request: ComputeReport) -> Result<Repo
     }
 }
 
-/// Adds the events that stayed in another partition when a restore moved their devices.
-async fn add_former_events(
+/// Reads a page of the events that stayed in another partition when a restore moved their devices.
+async fn read_former(
     leadership: &Leadership,
     (partition, end): (PartitionId, SequenceNumber),
-    since: Timestamp,
-    mut run: Box<ReportRun>,
-) -> Result<Box<ReportRun>, Refused> {
+    (from, max_events): (ReadFrom, u32),
+) -> Result<(Vec<StoredBatch>, SequenceNumber, PartitionInfo), Refused> {
     let context = &leadership.context;
-    let read = async |from, max_events| {
-        let node = context
-            .hub
-            .route(partition)
-            .ok_or(Refused::NotLeader(None))?;
-        let range = EventRange {
-            from,
-            max_events,
-            wait_ms: 0,
-            applied: end,
-            lenient: false,
-        };
-        let page = ask::node(
-            context,
-            node,
-            ReadEvents { partition, range },
-            NODE_REQUEST_TIMEOUT,
-        )
-        .await?;
-        let batches = page
-            .batches
-            .into_iter()
-            .map(|bytes| StoredBatch::decode(bytes.into()));
-        let batches = batches
-            .collect::<Result<Vec<_>, _>>()
-            .map_err(|_| Refused::Unknown)?;
-        Ok::<_, Refused>((batches, page.next, page.info))
+    let node = context
+        .hub
+        .route(partition)
+        .ok_or(Refused::NotLeader(None))?;
+    let range = EventRange {
+        from,
+        max_events,
+        wait_ms: 0,
+        applied: end,
+        lenient: false,
     };
-    let (oldest, _, info) = Box::pin(read(ReadFrom::Earliest, 1)).await?;
+    let page = ask::node(
+        context,
+        node,
+        ReadEvents { partition, range },
+        NODE_REQUEST_TIMEOUT,
+    )
+    .await?;
+    let batches = page
+        .batches
+        .into_iter()
+        .map(|bytes| StoredBatch::decode(bytes.into()));
+    let batches = batches
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|_| Refused::Unknown)?;
+    Ok((batches, page.next, page.info))
+}
+
+/// Returns the time before which such events have expired, or [`Timestamp::NEVER`] if none has.
+async fn expiry_of(
+    leadership: &Leadership,
+    (partition, end): (PartitionId, SequenceNumber),
+) -> Result<Timestamp, Refused> {
+    let context = &leadership.context;
+    let (oldest, _, info) = Box::pin(read_former(
+        leadership,
+        (partition, end),
+        (ReadFrom::Earliest, 1),
+    ))
+    .await?;
     let gaps = Box::pin(ask::try_leader(
         context,
         partition,
@@ -117,6 +136,23 @@ async fn add_former_events(
         NODE_REQUEST_TIMEOUT,
     ))
     .await?;
+    let has_expired = context
+        .with_initial_gap(gaps)
+        .has_events_before(info.begin_sequence.min(end));
+    let first = oldest.first().map(|batch| batch.header.enqueued_at);
+    Ok(first
+        .or(info.last_enqueued_at)
+        .filter(|_| has_expired)
+        .unwrap_or_default())
+}
+
+/// Adds such events that have arrived from `since` on, unless the summaries have them.
+async fn add_former_events(
+    leadership: &Leadership,
+    (partition, end): (PartitionId, SequenceNumber),
+    (since, expiry): (Timestamp, Timestamp),
+    mut run: Box<ReportRun>,
+) -> Result<Box<ReportRun>, Refused> {
     let mut from = Some(ReadFrom::EnqueuedAfter(Timestamp(
         since.0.saturating_sub(1),
     )));
@@ -125,15 +161,16 @@ async fn add_former_events(
     {
         from = (progress.next < end).then_some(ReadFrom::Sequence(progress.next));
         run.note_progress(progress);
-    } else if context
-        .with_initial_gap(gaps)
-        .has_events_before(info.begin_sequence.min(end))
-    {
-        let first = oldest.first().map(|batch| batch.header.enqueued_at);
-        run.note_expiry(first.or(info.last_enqueued_at).unwrap_or_default());
+    } else {
+        run.note_expiry(expiry);
     }
     while let Some(start) = from {
-        let (batches, next, _) = Box::pin(read(start, PAGE_EVENTS)).await?;
+        let (batches, next, _) = Box::pin(read_former(
+            leadership,
+            (partition, end),
+            (start, PAGE_EVENTS),
+        ))
+        .await?;
         from = (next < end && !batches.is_empty()).then_some(ReadFrom::Sequence(next));
         let add = move |run: &mut ReportRun| {
             batches

@@ -6,7 +6,7 @@ use std::time::Duration;
 use roost_model::document::{AlarmRules, Ceilings};
 use roost_model::kv::Transaction;
 use roost_model::telemetry::Measurement;
-use roost_model::{ErrorCode, Level, SequenceNumber};
+use roost_model::{ErrorCode, Level, SequenceNumber, Timestamp};
 use roost_partition::operation::CommitEntries;
 use roost_partition::{PartitionError, Reader, SummaryPass, SummaryProgress, SummarySweep};
 use tokio::time::{Instant, sleep, timeout};
@@ -27,6 +27,8 @@ const MAX_WAIT: Duration = Duration::from_mins(10);
 /// The size of the events that are expected to fill a pass, however few readings the last one has found.
 const MAX_WAITING_BYTES: u64 = 128 << 20;
 const SWEEP_INTERVAL: Duration = Duration::from_hours(1);
+/// The same while nothing may be deleted by age.
+const UNSETTLED_INTERVAL: Duration = Duration::from_mins(1);
 
 type Kept = Vec<(Measurement, SummaryProgress)>;
 
@@ -78,10 +80,11 @@ pub(super) async fn expire_summaries(leadership: Leadership) {
             }
         };
         let sweeping = async {
+            let now = leadership.may_drop_by_age().then(|| leadership.now());
             if stored.is_some() && leadership.level() >= Level::V0_8 {
-                sweep(&leadership, &read_rules(stored.as_ref())?).await?;
+                sweep(&leadership, &read_rules(stored.as_ref())?, now).await?;
             }
-            sleep(SWEEP_INTERVAL).await;
+            sleep(now.map_or(UNSETTLED_INTERVAL, |_| SWEEP_INTERVAL)).await;
             Ok(())
         };
         tokio::select! {
@@ -246,9 +249,12 @@ async fn run_pass(leadership: &Leadership, kept: Kept) -> Result<usize, Refused>
     leadership.commit(progress).await.map(|()| readings)
 }
 
-async fn sweep(leadership: &Leadership, rules: &AlarmRules) -> Result<(), Refused> {
+async fn sweep(
+    leadership: &Leadership,
+    rules: &AlarmRules,
+    now: Option<Timestamp>,
+) -> Result<(), Refused> {
     leadership.barrier().await?;
-    let now = leadership.may_drop_by_age().then(|| leadership.now());
     let mut sweep = Box::new(SummarySweep::new(rules, now));
     loop {
         let guard = leadership.state.summarizing.lock().await;

@@ -207,8 +207,9 @@ pub impl HubClient {
         self.require_level(Level::V0_8, "decoders")?;
         let (stored, _) = self.document::<AlarmRules>("")?.unzip();
         let stored = stored.unwrap_or_default();
-        let is_guarded =
-            !consent.force && body_readers(&stored, &self.routing().document).is_some();
+        let is_guarded = !consent.force
+            && body_readers(&stored, &self.routing().document).is_some()
+            || stored.kept().next().is_some();
         // A new decoder can take messages from another one, or from their content type.
         let takes_over = match decoder {
             Some(new) if is_guarded && !stored.decoders.contains_key(name) => {
@@ -227,6 +228,9 @@ pub impl HubClient {
             rules
                 .set_decoder(name, decoder, self.now())
                 .map_err(invalid)?;
+            if takes_over {
+                rules.revise_kept(self.now());
+            }
             match (earlier, body_readers(&rules, &self.routing().document)) {
                 (None, _) if decoder.is_none() => Err(HubError::new(
                     ErrorCode::GenericNotFound,

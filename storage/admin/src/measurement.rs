@@ -45,7 +45,7 @@ pub struct Measurement {
 /// How long the summaries of a measurement are kept after its events have expired.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct MeasurementKeep {
-    /// From `1day` to `10years`. A request with `off` deletes the summaries.
+    /// From `1day` to `10years`, which is rounded up to whole days. A request with `off` deletes the summaries.
     #[serde(rename = "for")]
     pub period: String,
     /// `1m`, `5m` (the default) or `1h`. It cannot change later.
@@ -206,21 +206,23 @@ impl MeasurementKeep {
     /// Returns the period, which is zero for `off`, and the step.
     ///
     /// # Errors
-    /// Names the field that is not a duration.
+    /// Names the field that is invalid.
     pub fn parse(&self) -> Result<(Duration, Option<Duration>), String> {
         let parse =
             |name, text| duration::parse(text).map_err(|error| format!("keep.{name}: {error}"));
+        let step = self
+            .step
+            .as_deref()
+            .map(|it| parse("step", it))
+            .transpose()?;
         let period = match self.period.trim() {
             "off" => Duration::ZERO,
-            text => parse("for", text)?,
+            text => model::Keep::check(
+                parse("for", text)?,
+                step.unwrap_or(model::Keep::DEFAULT_STEP),
+            )?,
         };
-        Ok((
-            period,
-            self.step
-                .as_deref()
-                .map(|it| parse("step", it))
-                .transpose()?,
-        ))
+        Ok((period, step))
     }
 }
 

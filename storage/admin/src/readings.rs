@@ -94,7 +94,7 @@ pub struct ReadingPage {
     pub readings: Vec<Reading>,
     /// The number of invalid readings, which are not listed.
     pub invalid: u64,
-    /// With `step`: what the aggregates leave out.
+    /// What the readings or their aggregates leave out.
     #[serde(default)]
     pub warnings: Vec<String>,
     /// Continues with earlier messages; `null` at their end.

@@ -36,6 +36,8 @@ pub struct Ownership {
     pub created_at: Timestamp,
     /// See [`history_start`].
     pub since: Timestamp,
+    /// Whether `since` is the time of the upgrade to 0.8, before which handovers were not recorded.
+    pub is_since_upgrade: bool,
 }
 
 /// The devices of some [`Customers`].

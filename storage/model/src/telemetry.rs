@@ -18,16 +18,16 @@ pub use fleet::{
 };
 pub use latest::LatestValues;
 pub use measurement::{
-    Clock, DecoderPreview, Definitions, InvalidReading, MAX_SENSOR_LEAD, MAX_SKEW, Measurement,
-    MeasurementPreview, Parsed, PreviewQuery, PreviewWarning, Proposal, ReadingHistory,
-    ReadingStats, SensorReading, Source, SourceSummary,
+    Clock, DecoderPreview, Definitions, FormerReadings, InvalidReading, Keep, MAX_SENSOR_LEAD,
+    MAX_SKEW, Measurement, MeasurementPreview, Parsed, PreviewQuery, PreviewWarning, Proposal,
+    ReadingHistory, ReadingStats, SensorReading, Source, SourceSummary,
 };
 pub(crate) use measurement::{Envelope, plausible_time};
 pub use query::{EventQuery, ScanSummary};
 pub use report::{
-    Aggregate, Caveat, DeviceReadings, EventOrigin, Fit, GroupKey, Keep, PendingReading,
-    ReadingQuery, Report, ReportRow, SensorWindow, StepLength, StepSummary, Steps, SummaryRow,
-    Unjudged, WindowSummary,
+    Aggregate, Caveat, DeviceReadings, EventOrigin, Fit, GroupKey, PendingReading, ReadingQuery,
+    Report, ReportRow, SensorWindow, StepLength, StepSummary, Steps, SummaryRow, Unjudged,
+    WindowSummary,
 };
 pub use series::{Aggregates, Series};
 pub use series::{ExactIntegers, ExactSeries};

@@ -87,13 +87,14 @@ pub enum ReportError {
 }
 
 impl ReportRun {
-    /// Prepares to read the events that the partition has now. The query's devices must be sorted.
+    /// Prepares to read the events that the partition has now. The query's devices must be sorted. Its devices' former
+    /// partitions have deleted the events before `former_expiry`.
     ///
     /// # Errors
     /// Fails on an invalid query, a database error or a corrupt row.
     pub fn new(
         reader: &Reader,
-        (partitions, gaps): (u16, Gaps),
+        (partitions, gaps, former_expiry): (u16, Gaps, Timestamp),
         mut query: ReadingQuery,
         (decoders, now): (Decoders, Timestamp),
     ) -> Result<Self, ReportError> {
@@ -112,13 +113,14 @@ impl ReportRun {
         let mut remaining = reader.sequence_at_or_after(arrivals.start)?
             ..reader.sequence_at_or_after(arrivals.end)?;
         let begin = reader.bounds().begin;
-        let has_all_events = remaining.start > begin || !gaps.has_events_before(begin);
+        let has_all_events = (remaining.start > begin || !gaps.has_events_before(begin))
+            && former_expiry <= arrivals.start;
         let keep = query
             .measurement
             .keep
             .get()
             .copied()
-            .filter(|it| match it.fit(&query, now) {
+            .filter(|it| match query.fit(it, now) {
                 Fit::Exact => true,
                 Fit::Partial => !has_all_events,
                 Fit::None => false,

@@ -16,5 +16,6 @@ mod sweep;
 pub(crate) use self::merge::EarlierReadings;
 pub use self::merge::SummaryBatch;
 pub use self::pass::SummaryPass;
-pub use self::progress::{SummaryProgress, SummaryStatus};
+pub use self::progress::SummaryStatus;
 pub use self::sweep::SummarySweep;
+pub use crate::table::summary_progress::SummaryProgress;

@@ -65,6 +65,7 @@ pub(crate) mod slot;
 pub(crate) mod staged;
 pub(crate) mod stream;
 pub(crate) mod summary;
+pub(crate) mod summary_progress;
 pub(crate) mod tail;
 pub(crate) mod target_record;
 pub(crate) mod topic_postings;

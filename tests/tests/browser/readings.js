@@ -44,36 +44,6 @@ async function editMeasurement(tab, source) {
 
 /** @type {Record<string, (scene: Scene) => Promise<void>>} */
 module.exports = {
-  async "a measurement is kept from its form, and charts a year"({ hub, tab, ...scene }) {
-    await hub.call("PUT", "/measurements/energy", ENERGY);
-    const log = Array.from({ length: 300 }, (_, day) => ({ ts: iso(Date.now() - (300 - day) * DAY), kwh: day }));
-    await scene.sender("meter", [{ log }]);
-    await scene.open("fleet");
-    await editMeasurement(tab);
-    await submitRefused(tab, "Save", { "Keep for": "20years" }, "Keep for");
-    await submit(tab, "Save", { "Keep for": "730d" });
-    await region(tab, "Measurements").getByText("730days").waitFor();
-    await until("the summaries", async () => (await hub.call("GET", "/measurements/energy/summaries")).oldest);
-
-    await scene.open("devices/meter/telemetry");
-    await tab.getByRole("link", { name: "1 year" }).click();
-    await until("a year in the chart", async () => {
-      await tab.getByRole("slider").first().press("Home");
-      const readout = await tab.locator(".chart").first().innerText();
-      return /\b0\.5\u00a0kWh|\b0\.0\u00a0kWh/.test(readout);
-    });
-    await auditBothWidths(tab, "a year of a kept measurement");
-
-    await scene.open("fleet");
-    await editMeasurement(tab);
-    const consent = "Make this change, although the measurement is kept";
-    await submitRefused(tab, "Save", { "Keep for": "" }, consent);
-    assert.equal((await hub.call("GET", "/measurements/energy")).keep.for, "730days");
-    await tab.getByLabel(consent).check();
-    await submit(tab, "Save");
-    assert.equal((await hub.call("GET", "/measurements/energy")).keep, undefined);
-  },
-
   async "a report adds counters by tag and local day, marks incomplete rows, and is exported"({ hub, tab, ...scene }) {
     await scene.open("reports");
     await tab.sees("No measurements yet");
@@ -265,5 +235,37 @@ module.exports = {
     await tab.push("Edit", tab.row("billing"));
     await submit(tab, "Save", { Readings: "" });
     assert.equal(await readings(), undefined);
+  },
+
+  async "a measurement is kept from its form, and charts a year"({ hub, tab, ...scene }) {
+    await hub.call("PUT", "/measurements/gas", { unit: "m³", sources: [{ path: "days[*].gas", time: "ts" }] });
+    const days = Array.from({ length: 300 }, (_, day) => ({ ts: iso(Date.now() - (300 - day) * DAY), gas: 7 + day }));
+    await scene.sender("gas-meter", [{ days }]);
+    /** @type {(period: string) => Promise<void>} */
+    const keep = async (period) => {
+      await scene.open("fleet");
+      await tab.push("Edit", region(tab, "Measurements").getByRole("row").filter({ hasText: "days[*].gas" }));
+      await fill(tab, { "Keep for": period });
+      await tab.push("Dry run");
+    };
+    await keep("730d");
+    await submit(tab, "Save");
+    await region(tab, "Measurements").getByText("730days").waitFor();
+    await until("the summaries", async () => (await hub.call("GET", "/measurements/gas/summaries")).oldest);
+
+    await scene.open("devices/gas-meter/telemetry");
+    await tab.getByRole("link", { name: "1 year" }).click();
+    await tab.getByRole("slider").press("Home");
+    await tab.getByRole("main").getByText(/^7(\.5)?\sm³/).waitFor();
+    await auditBothWidths(tab, "a year of a kept measurement");
+
+    const consent = "Make this change, although the measurement is kept";
+    await keep("");
+    await submitRefused(tab, "Save", {}, consent);
+    await tab.getByRole("alert").getByText(/would delete all its summaries/).waitFor();
+    await fill(tab, { [consent]: true });
+    await tab.push("Dry run");
+    await submit(tab, "Save");
+    assert.equal((await hub.call("GET", "/measurements/gas")).keep, undefined);
   },
 };

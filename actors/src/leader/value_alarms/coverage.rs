@@ -104,6 +104,25 @@ impl ServeAtLeader for ListUrgentAlarmsByPrefix {
             for survey in surveys.iter().filter(|_| request.with_latest_values) {
                 survey.add_latest_values(&mut page)?;
             }
+            if let Some(customers) = request
+                .filter
+                .customers
+                .get()
+                .filter(|_| !page.items.is_empty())
+            {
+                let devices = Vec::from_iter(
+                    page.items
+                        .iter()
+                        .map(|(_, (alarm, _))| alarm.device.clone()),
+                );
+                let own = reader.own_devices(customers, &devices)?;
+                for (_, (alarm, latest)) in &mut page.items {
+                    latest.take_if(|it| {
+                        own.get(&alarm.device)
+                            .is_none_or(|own| it.message_at < own.since)
+                    });
+                }
+            }
             Ok(page)
         });
         page.await

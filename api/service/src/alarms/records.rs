@@ -47,8 +47,14 @@ pub impl HubClient {
             let reason = format!("device {device} has no open alarm of the rule {rule:.64}");
             HubError::new(ErrorCode::GenericNotFound, reason)
         };
-        let mut alarms = alarms_of(self, device, rule).await?;
-        alarms.retain(|alarm| ownership.is_none_or(|it| alarm.is_visible_to(it)));
+        let visible = async || {
+            let all = alarms_of(self, device, rule).await?.into_iter();
+            Ok::<_, HubError>(Vec::from_iter(all.filter_map(|alarm| match ownership {
+                Some(owner) => alarm.open_for(owner),
+                None => Some(alarm),
+            })))
+        };
+        let mut alarms = visible().await?;
         let by = &ownership.map_or_else(|| by.to_owned(), |it| Customers::from(it).attribute(by));
         alarms.first().ok_or_else(not_open)?;
         alarms.retain(|alarm| since.is_none_or(|since| since == alarm.since));
@@ -83,7 +89,7 @@ pub impl HubClient {
             })?;
         }
         // Somebody else may have been first, and the alarm may have been cleared by now.
-        let stored = alarms_of(self, device, rule).await.unwrap_or_default();
+        let stored = visible().await.unwrap_or_default();
         let stored = stored
             .into_iter()
             .find(|stored| stored.since == alarm.since);

@@ -198,6 +198,19 @@ impl AlarmRecord {
         self.generation == owner.generation && self.began_at() >= owner.since
     }
 
+    /// Returns an open alarm as that customer may see it. The upgrade to 0.8 ends no alarm, so an older one is shown without its
+    /// values and notes, which may be from an earlier customer's time.
+    pub fn open_for(mut self, owner: &Ownership) -> Option<Self> {
+        if self.is_visible_to(owner) {
+            return Some(self);
+        }
+        if let AlarmCause::Value(cause) = &mut self.cause {
+            cause.values = AlarmValues::default();
+        }
+        self.details.notes.retain(|it| it.author.at >= owner.since);
+        (owner.is_since_upgrade && self.generation == owner.generation).then_some(self)
+    }
+
     /// Returns the fields that an [`Alarm`] has. An alarm on values gets a `silent_for` of zero.
     pub fn to_alarm(&self) -> Alarm {
         Alarm {

@@ -1,6 +1,8 @@
 use serde_json::json;
 
 use super::*;
+use crate::alarm::{AlarmCause, AlarmDetails, AlarmRecord, Severity, ValueCause};
+use crate::codec;
 use crate::twin::{Patch, SectionChange, TwinLimits};
 use crate::{Action, Limits, Role, TwinRef, TwinUpdate};
 
@@ -115,6 +117,50 @@ fn an_unreadable_time_hides_all_history_and_stops_no_alarm() {
         assert_eq!(
             (history_start(tags.view()), handed_over_at(tags.view(), now)),
             (start, handover)
+        );
+    }
+}
+
+#[test]
+fn an_alarm_from_before_the_upgrade_is_shown_without_its_values_and_one_from_before_a_handover_is_not()
+ {
+    let alarm = AlarmRecord {
+        device: "d".parse().unwrap(),
+        generation: Generation(1),
+        rule: "r".to_owned(),
+        rule_created_at: Timestamp(1),
+        severity: Severity::Critical,
+        since: Timestamp(5),
+        cause: AlarmCause::Value(ValueCause {
+            revision: Timestamp(1),
+            raise_when: "$body.t > 1".to_owned(),
+            message_at: Timestamp(5),
+            module: None,
+            values: codec::decode(1, &codec::encode(1, &vec![("$body.t", "7")]))
+                .unwrap()
+                .1,
+        }),
+        acknowledgement: None,
+        details: AlarmDetails::default(),
+    };
+    for (since, is_since_upgrade, values) in [
+        (5, true, Some(json!({"$body.t": 7}))),
+        (6, true, Some(json!({}))),
+        (6, false, None),
+    ] {
+        let owner = Ownership {
+            customer: "a".to_owned(),
+            generation: Generation(1),
+            created_at: Timestamp(1),
+            since: Timestamp(since),
+            is_since_upgrade,
+        };
+        assert_eq!(
+            alarm
+                .clone()
+                .open_for(&owner)
+                .map(|it| it.to_json(None)["values"].take()),
+            values
         );
     }
 }

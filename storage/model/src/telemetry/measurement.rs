@@ -8,6 +8,7 @@ mod clock;
 mod extract;
 mod findings;
 mod history;
+mod keep;
 mod parsed;
 mod pattern;
 mod preview;
@@ -25,6 +26,7 @@ pub use self::clock::{Clock, MAX_SENSOR_LEAD, MAX_SKEW};
 pub(crate) use self::extract::Envelope;
 pub use self::extract::{InvalidReading, SensorReading};
 pub use self::history::{ReadingHistory, ReadingStats};
+pub use self::keep::Keep;
 pub use self::parsed::Parsed;
 pub use self::preview::{
     DecoderPreview, MeasurementPreview, PreviewQuery, Proposal, SourceSummary,
@@ -36,7 +38,7 @@ use crate::codec::Extension;
 use crate::etag::ETag;
 use crate::event::Record;
 use crate::level::Level;
-use crate::telemetry::{Fields, Keep};
+use crate::telemetry::Fields;
 use crate::time::Timestamp;
 
 /// Captures a part of a topic or of a key, or a position in an array, as the name of a sensor.
@@ -65,36 +67,43 @@ pub struct Definitions {
     pub measurements: BTreeMap<String, Measurement>,
 }
 
+/// Which of a message's readings with their own times precede the handover of its device.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FormerReadings {
+    None,
+    Some,
+    All,
+}
+
 impl Definitions {
     /// Returns whether a message has a reading from before a handover. The next customer must not see its body.
     pub fn has_reading_before(&self, handover: Timestamp, record: &Record, at: Timestamp) -> bool {
-        !handover.is_never() && self.own_times(record, at).iter().any(|it| *it < handover)
+        self.former_readings(handover, record, at) != FormerReadings::None
     }
 
-    /// Returns whether a message has readings with their own times, and all of them precede a handover.
-    pub fn is_buffered_before(&self, handover: Timestamp, record: &Record, at: Timestamp) -> bool {
-        !handover.is_never()
-            && self
-                .own_times(record, at)
-                .iter()
-                .max()
-                .is_some_and(|it| *it < handover)
-    }
-
-    fn own_times(&self, record: &Record, at: Timestamp) -> Vec<Timestamp> {
-        let mut timed = self
-            .measurements
-            .values()
-            .filter(|it| it.has_times())
-            .peekable();
-        let Some(Ok(fields)) = timed.peek().map(|_| Fields::of(record, &self.decoders)) else {
-            return Vec::new();
+    /// Compares the own times of a message's readings with that of a handover.
+    pub fn former_readings(
+        &self,
+        handover: Timestamp,
+        record: &Record,
+        at: Timestamp,
+    ) -> FormerReadings {
+        let timed = self.measurements.values().filter(|it| it.has_times());
+        if handover.is_never() || timed.clone().next().is_none() {
+            return FormerReadings::None;
+        }
+        let Ok(fields) = Fields::of(record, &self.decoders) else {
+            return FormerReadings::None;
         };
         let readings = timed.flat_map(|it| it.extract(record, &fields, at));
-        readings
+        let (former, later): (Vec<_>, Vec<_>) = readings
             .filter(|it| it.clock.is_own())
-            .map(|it| it.time)
-            .collect()
+            .partition(|it| it.time < handover);
+        match (former.is_empty(), later.is_empty()) {
+            (true, _) => FormerReadings::None,
+            (false, false) => FormerReadings::Some,
+            (false, true) => FormerReadings::All,
+        }
     }
 }
 
@@ -132,7 +141,9 @@ impl Measurement {
                 Self::MAX_SOURCES
             ));
         }
-        self.keep.get().map_or(Ok(()), Keep::check)?;
+        if let Some(keep) = self.keep.get() {
+            Keep::check(keep.period, keep.step)?;
+        }
         for (index, source) in self.sources.iter().enumerate() {
             source
                 .check()

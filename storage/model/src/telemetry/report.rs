@@ -21,7 +21,7 @@ use std::ops::Range;
 
 use bincode::{Decode, Encode};
 
-pub use self::kept::{EventOrigin, Fit, Keep, PendingReading, StepSummary, SummaryRow};
+pub use self::kept::{EventOrigin, Fit, PendingReading, StepSummary, SummaryRow};
 pub use self::query::{GroupKey, ReadingQuery};
 pub use self::readings::DeviceReadings;
 pub use self::steps::{StepLength, Steps};
@@ -48,6 +48,8 @@ pub struct Report {
     pub expired_until: Timestamp,
     /// The summaries that were read lack the readings before this.
     pub summarized_from: Timestamp,
+    /// They were written by another definition before this.
+    pub changed_at: Timestamp,
     /// They also lack those of events that were deleted too early, which may have had these times.
     pub lost: Vec<Range<Timestamp>>,
 }
@@ -76,12 +78,14 @@ pub enum Caveat {
     BadTime,
     /// A fall of a counter that is neither a reset nor jitter.
     Fall,
-    /// A reading that no summary has, because it may be a repeat or its device has too many sensors.
+    /// A late reading that no summary has, because it may be a repeat.
     Skipped,
-    /// A summary that lies partly outside the range.
+    /// A reading that no summary has, because its device has too many sensors.
+    ExcessSensor,
+    /// A summary that lies partly outside the range, or before a handover.
     CutSummary,
-    /// A summary from before a change of the measurement or of a decoder.
-    EarlierDefinition,
+    /// A summary whose readings were erased.
+    Erased,
     /// A summary within which a counter may have been reset, or had an outlier.
     IrregularSummary,
 }
@@ -106,6 +110,7 @@ impl Report {
     pub fn merge(&mut self, other: Self) -> Result<(), String> {
         self.expired_until = self.expired_until.max(other.expired_until);
         self.summarized_from = self.summarized_from.max(other.summarized_from);
+        self.changed_at = self.changed_at.max(other.changed_at);
         self.lost.extend(other.lost);
         other
             .deleted
@@ -122,11 +127,11 @@ impl Report {
 
     /// Returns the rows, ordered by time and group.
     pub fn rows(&self, query: &ReadingQuery, now: Timestamp) -> Vec<ReportRow<'_>> {
-        let known = query
-            .times
-            .start
-            .max(self.expired_until)
-            .max(self.summarized_from)..=query.times.end.min(now);
+        let first_known = self
+            .expired_until
+            .max(self.summarized_from)
+            .max(self.changed_at);
+        let known = query.times.start.max(first_known)..=query.times.end.min(now);
         let deleted = self
             .deleted
             .filter(|_| !query.by.contains(&GroupKey::Device));
@@ -175,11 +180,10 @@ impl Report {
                 Caveat::SilentCounter => "counters without a reading in the range are left out",
                 Caveat::Jump => "changes of a counter by over 100 times any other are included",
                 Caveat::Fall => "falls of a counter are subtracted",
-                Caveat::Skipped => {
-                    "late readings that may be repeats, or those of too many sensors, are left out"
-                }
-                Caveat::CutSummary => "kept steps that the range cuts are left out",
-                Caveat::EarlierDefinition => "kept steps of an earlier definition are included",
+                Caveat::Skipped => "late readings that may be repeats are left out",
+                Caveat::ExcessSensor => "readings of a device with too many sensors are left out",
+                Caveat::CutSummary => "kept steps that the range or a handover cuts are left out",
+                Caveat::Erased => "kept steps that were erased are left out",
                 Caveat::IrregularSummary => {
                     "kept steps in which a counter has fallen are estimated"
                 }
@@ -225,6 +229,12 @@ impl Report {
                 format(self.summarized_from)
             ));
         }
+        if query.times.start < self.changed_at {
+            warnings.push(format!(
+                "the summaries before {} are those of an earlier definition or decoder",
+                format(self.changed_at)
+            ));
+        }
         let lost = self
             .lost
             .iter()
@@ -237,7 +247,7 @@ impl Report {
         {
             warnings.push(format!(
                 "readings between {} and {} may be missing, because events were deleted before they were summarized",
-                format(start),
+                format(start.max(query.times.start)),
                 format(end)
             ));
         }

@@ -69,14 +69,17 @@ impl TwinRow<'_> {
         let tags = self.twin().section(TwinSection::Tags);
         // A restored device keeps its generation, which is derived from the time of its first creation.
         let is_older = self.created_at().min(Timestamp(self.generation().get())) < recorded_from;
+        let is_since_upgrade = is_older && tags.get(SINCE_TAG).is_none();
         Some(Ownership {
             customer: customers.owner(tags)?.to_owned(),
             generation: self.generation(),
             created_at: self.created_at(),
-            since: match tags.get(SINCE_TAG) {
-                None if is_older => recorded_from,
-                _ => history_start(tags),
+            since: if is_since_upgrade {
+                recorded_from
+            } else {
+                history_start(tags)
             },
+            is_since_upgrade,
         })
     }
 

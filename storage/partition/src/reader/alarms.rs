@@ -157,7 +157,7 @@ impl Reader {
                     .iter()
                     .try_for_each(|(id, own)| {
                         self.for_each_alarm(&prefix(id), &mut |alarm| {
-                            if alarm.is_visible_to(own) {
+                            if let Some(alarm) = alarm.open_for(own) {
                                 visit(alarm);
                             }
                         })

@@ -10,9 +10,9 @@ use roost_model::{SequenceNumber, Timestamp};
 use super::Reader;
 use crate::error::PartitionError;
 use crate::reclaim::TrimmedRange;
-use crate::summary::SummaryProgress;
 use crate::table::PARTITION_TABLES;
 use crate::table::mark::Mark;
+use crate::table::summary_progress::SummaryProgress;
 
 /// The rate of events is averaged over about this period...
 const RATE_PERIOD: Duration = Duration::from_secs(3600);

@@ -68,6 +68,7 @@ impl ReportRun {
     /// Records which readings the summaries of a partition's events lack.
     pub fn note_progress(&mut self, progress: SummaryProgress) {
         self.report.summarized_from = self.report.summarized_from.max(progress.complete_from);
+        self.report.changed_at = self.report.changed_at.max(progress.keep.changed_at);
         self.report.lost.extend(progress.lost);
     }
 
@@ -142,7 +143,9 @@ impl ReportRun {
         for series in self.reader.series_of(keep.id, &id)? {
             if Some(series.generation) == generation {
                 sensors.insert(series.sensor, BTreeMap::new());
-            } else if self.query.customers.is_empty() {
+            } else if self.query.customers.is_empty()
+                && series.sensor != PendingReading::unreadable_sensor()
+            {
                 self.note_deleted_series(keep, &series)?;
             }
         }
@@ -167,7 +170,11 @@ impl ReportRun {
         });
         let mut sensors = sensors.collect::<Result<Vec<_>, _>>()?;
         // A device that goes on with other sensors has replaced the dormant ones.
-        if sensors.iter().any(|it| !it.is_dormant) {
+        let unreadable = PendingReading::unreadable_sensor();
+        if sensors
+            .iter()
+            .any(|it| !it.is_dormant && it.series.sensor != unreadable)
+        {
             sensors.retain(|it| !it.is_dormant);
         }
         Ok(Some(Device {
@@ -185,7 +192,9 @@ impl ReportRun {
         mut pending: BTreeMap<u32, Vec<PendingReading>>,
     ) -> Result<Sensor, PartitionError> {
         let (mut rows, mut is_dormant) = (rows_of(keep, &self.needed), false);
-        if self.query.has_increase {
+        if series.sensor == PendingReading::unreadable_sensor() {
+            rows = rows_of(keep, &self.query.arrivals());
+        } else if self.query.has_increase {
             let before = self.reader.outermost_row(&series, 0..rows.start, true)?;
             let after = self
                 .reader
@@ -225,6 +234,7 @@ impl ReportRun {
         mut sensor: Sensor,
     ) -> Result<usize, ReportError> {
         let (mut count, mut failure) = (0, Ok(()));
+        let decoders = self.messages.decoders().clone();
         let mut next_page = || -> Result<Vec<StepSummary>, PartitionError> {
             let mut page = BTreeMap::<u32, SummaryRow>::from_iter(
                 self.reader.summary_page(&sensor.series, &mut sensor.rows)?,
@@ -247,11 +257,22 @@ impl ReportRun {
             let page = next_page().map_err(|error| failure = Err(error));
             page.ok().filter(|it| !it.is_empty())
         });
-        let name = (sensor.series.sensor.as_str(), device.since);
-        let added =
-            device
-                .readings
-                .add_summaries(&self.query, name, pages.flatten(), &mut self.report);
+        let (name, summaries) = (sensor.series.sensor.as_str(), pages.flatten());
+        let added = if name == PendingReading::unreadable_sensor() {
+            device.readings.add_unreadable(
+                (&self.query, &decoders),
+                device.since,
+                summaries,
+                &mut self.report,
+            )
+        } else {
+            device.readings.add_summaries(
+                &self.query,
+                (name, device.since),
+                summaries,
+                &mut self.report,
+            )
+        };
         failure?;
         added.map(|()| count).map_err(ReportError::Refused)
     }
@@ -269,6 +290,7 @@ impl ReportRun {
                 times.extend(
                     page.iter()
                         .flat_map(|it| &it.1.steps)
+                        .filter(|it| !it.is_erased())
                         .flat_map(StepSummary::times),
                 );
             }

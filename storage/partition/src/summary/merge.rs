@@ -68,7 +68,7 @@ impl EarlierReadings {
         readings: Vec<PendingReading>,
     ) -> Result<Vec<StepSummary>, PartitionError> {
         let Some(from) = row.ambiguous_from(&readings) else {
-            return Ok(row.accept(keep, readings, std::iter::empty()));
+            return Ok(row.accept((keep, messages.decoders()), readings, std::iter::empty()));
         };
         if from < self.times.start {
             // The other sensors of the device probably need the same step.
@@ -76,7 +76,7 @@ impl EarlierReadings {
             self.search(reader, messages, measurement)?;
         }
         let earlier = self.readings.get(&readings[0].sensor).into_iter().flatten();
-        Ok(row.accept(keep, readings, earlier))
+        Ok(row.accept((keep, messages.decoders()), readings, earlier))
     }
 
     fn search(
@@ -187,8 +187,7 @@ impl Reader {
         let (mut transaction, mut count) = (Transaction::default(), 0);
         for stored in page {
             let mut row = summary::decode(&stored.value)?;
-            let erased = row.erase(times);
-            if erased > 0 {
+            if let Some(erased) = row.erase(times) {
                 let value = (!row.steps.is_empty())
                     .then(|| summary::encode(&row))
                     .transpose()?;
@@ -210,12 +209,14 @@ impl Reader {
         readings: Vec<PendingReading>,
         generation_of: impl Fn(&EventOrigin) -> Generation,
     ) -> Result<BTreeMap<(Series, u32), Vec<PendingReading>>, PartitionError> {
+        let unreadable = PendingReading::unreadable_sensor();
+        let is_named = |sensor: &String| !sensor.is_empty() && *sensor != unreadable;
         let mut sensors = BTreeMap::<Generation, BTreeSet<String>>::new();
-        if readings.iter().any(|it| !it.sensor.is_empty()) {
+        if readings.iter().any(|it| is_named(&it.sensor)) {
             for series in self
                 .series_of(keep.id, device)?
                 .into_iter()
-                .filter(|it| !it.sensor.is_empty())
+                .filter(|it| is_named(&it.sensor))
             {
                 sensors
                     .entry(series.generation)
@@ -227,7 +228,7 @@ impl Reader {
         for mut reading in readings {
             let generation = generation_of(&reading.origin);
             let known = sensors.entry(generation).or_default();
-            if !reading.sensor.is_empty() && !known.contains(&reading.sensor) {
+            if is_named(&reading.sensor) && !known.contains(&reading.sensor) {
                 if known.len() < Keep::MAX_SENSORS {
                     known.insert(reading.sensor.clone());
                 } else {

@@ -1,40 +1,16 @@
-//! How far a partition's events are summarized for one measurement.
-
-use std::ops::Range;
-use std::time::Duration;
+//! Reads the progress of summaries, and detects the events that they have missed.
 
 use bincode::{Decode, Encode};
-use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::telemetry::{Keep, Measurement};
-use roost_model::{SequenceNumber, Timestamp, codec};
+use roost_model::{SequenceNumber, Timestamp};
 
 use crate::error::PartitionError;
 use crate::reader::Reader;
 use crate::table::gaps::Gaps;
+use crate::table::summary_progress::SummaryProgress;
 
-const VERSION: u8 = 1;
 /// Beyond this number of losses, the oldest two become one.
 const MAX_LOSSES: usize = 64;
-/// A lost message is taken to have had readings up to this long before its arrival, if readings have their own times.
-const LOST_BACKLOG: Duration = Duration::from_hours(24);
-
-/// The value of an entry in [`Keyspace::SummaryProgress`].
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct SummaryProgress {
-    pub keep: Keep,
-    /// The first event that may have a reading that no summary has.
-    pub next: SequenceNumber,
-    /// The arrival of the event before it.
-    pub(crate) read_until: Timestamp,
-    /// The size of the stream at the last pass that has reached its end.
-    pub(crate) read_bytes: u64,
-    /// The time of the oldest reading that was summarized.
-    pub(crate) oldest: Timestamp,
-    /// Earlier readings had expired when keeping began, or their summaries have.
-    pub complete_from: Timestamp,
-    /// The times of the readings whose events were deleted before they were read.
-    pub lost: Vec<Range<Timestamp>>,
-}
 
 /// The state of a measurement's summaries in one or all partitions.
 #[derive(Debug, Clone, Copy, Default, Encode, Decode)]
@@ -45,29 +21,6 @@ pub struct SummaryStatus {
     pub oldest: Option<Timestamp>,
     /// The arrival of the oldest event that is not summarized.
     pub pending_since: Option<Timestamp>,
-}
-
-impl SummaryProgress {
-    pub fn key(id: Timestamp) -> Key {
-        Key::new(Keyspace::SummaryProgress, id.0.to_be_bytes())
-    }
-
-    /// # Errors
-    /// Fails if the value is corrupt.
-    pub fn decode(value: &[u8]) -> Result<Self, PartitionError> {
-        let decoded = codec::decode(VERSION, value).map(|(_, progress)| progress);
-        decoded.map_err(|error| PartitionError::row("summary", error))
-    }
-
-    /// Returns the transaction that stores it.
-    pub fn save(&self) -> Transaction {
-        Transaction::default().put(Self::key(self.keep.id), codec::encode(VERSION, self))
-    }
-
-    /// Returns the time of the oldest summarized reading that has not expired.
-    pub(crate) fn oldest(&self) -> Option<Timestamp> {
-        Some(self.oldest.max(self.complete_from)).filter(|it| *it != Timestamp::MAX)
-    }
 }
 
 impl SummaryStatus {
@@ -128,12 +81,12 @@ impl Reader {
         };
         let lost = gaps.count_events(progress.next.min(bounds.begin)..bounds.begin);
         if lost > 0 {
-            let backlog = if measurement.has_times() {
-                LOST_BACKLOG
+            // A message can have readings with any earlier time of their own.
+            let start = if measurement.has_times() {
+                Timestamp::NEVER
             } else {
-                Duration::ZERO
+                progress.read_until
             };
-            let start = progress.read_until.saturating_sub(backlog);
             progress.lost.push(start..Timestamp(oldest.0 + 1));
             if progress.lost.len() > MAX_LOSSES {
                 progress.lost[0].start = progress.lost.remove(0).start;

@@ -71,6 +71,7 @@ impl SummarySweep {
                         continue;
                     };
                     progress.complete_from = progress.complete_from.max(keep.start_of_row(end));
+                    progress.oldest = progress.oldest.max(keep.start_of_row(end));
                     raised.insert(keep.id, progress);
                 }
                 let mut rest = first..end;

@@ -49,6 +49,7 @@ use super::gaps::Gaps;
 use super::pending_will::{self, PendingWill};
 use super::routes::RoutesHead;
 use super::rows::Rows;
+use super::summary_progress::SummaryProgress;
 use super::{PARTITION, summary};
 use crate::error::PartitionError;
 
@@ -235,6 +236,7 @@ pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
             summary::Series::parse(&key.bytes)?;
             summary::decode(&decode(key, row)?.value).map(drop)
         }
+        Keyspace::SummaryProgress => SummaryProgress::decode(&decode(key, row)?.value).map(drop),
         Keyspace::History => decode_internal::<Vec<Connection>>(row).map(drop),
         Keyspace::LastMessage => decode_internal::<Timestamp>(row).map(drop),
         Keyspace::Alarm | Keyspace::PendingAlarm => alarm::decode(&decode(key, row)?).map(drop),

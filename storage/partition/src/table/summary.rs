@@ -9,8 +9,10 @@ use roost_model::kv::{Key, Keyspace};
 use roost_model::telemetry::SummaryRow;
 use roost_model::{DeviceId, Generation, Timestamp};
 
-use crate::compression::{compress, decompress};
 use crate::error::PartitionError;
+
+/// More than the encoding of any row takes.
+const MAX_ROW_BYTES: usize = 32 << 10;
 
 /// One sensor of one generation of a device.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,13 +69,11 @@ pub(crate) fn device_prefix(id: Timestamp, device: &DeviceId) -> Key {
 }
 
 pub(crate) fn encode(row: &SummaryRow) -> Result<Vec<u8>, PartitionError> {
-    let frame = compress(&row.encode());
-    Ok(frame
-        .map_err(|error| PartitionError::row("summary", error))?
-        .into())
+    zstd::bulk::compress(&row.encode(), 1).map_err(|error| PartitionError::row("summary", error))
 }
 
 pub(crate) fn decode(value: &[u8]) -> Result<SummaryRow, PartitionError> {
-    let bytes = decompress(value).map_err(|error| PartitionError::row("summary", error))?;
+    let bytes = zstd::bulk::decompress(value, MAX_ROW_BYTES)
+        .map_err(|error| PartitionError::row("summary", error))?;
     SummaryRow::decode(&bytes).map_err(|error| PartitionError::row("summary", error))
 }

@@ -47,7 +47,7 @@ fn report(replica: &Replica, devices: &[&DeviceId]) -> (Vec<(f64, bool)>, u64) {
         devices: devices.iter().copied().cloned().collect(),
         ..ReadingQuery::default()
     };
-    let hub = (PARTITIONS, Gaps::default());
+    let hub = (PARTITIONS, Gaps::default(), Timestamp::NEVER);
     let mut run = ReportRun::new(
         &replica.reader(),
         hub,

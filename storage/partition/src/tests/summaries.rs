@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use proptest::prelude::*;
-use roost_model::body::Decoders;
+use roost_model::body::{BodyFormat, Decoder};
 use roost_model::customer::Customers;
 use roost_model::document::AlarmRules;
 use roost_model::kv::{Key, Keyspace, Transaction};
@@ -113,12 +113,15 @@ impl Hub {
             .unwrap();
         self.commit(progress.save());
         let kept = vec![(self.kept().0.clone(), progress)];
-        let mut pass = SummaryPass::new(&reader, kept, Decoders::default());
+        let mut pass = SummaryPass::new(&reader, kept, self.rules.compile_decoders().unwrap());
         while pass.step().unwrap() {}
         let (progress, batches) = (pass.progress(), pass.into_batches(PARTITIONS).unwrap());
         let mut left = writes;
         for (_, batch) in batches {
-            for mut transaction in reader.merge_summaries(batch, Decoders::default()).unwrap() {
+            for mut transaction in reader
+                .merge_summaries(batch, self.rules.compile_decoders().unwrap())
+                .unwrap()
+            {
                 transaction.writes.truncate(left);
                 left -= transaction.writes.len();
                 self.commit(transaction);
@@ -162,12 +165,15 @@ impl Hub {
         let mut query = query.clone();
         query.measurement = self.kept().0.clone();
         query.measurement.keep.0.retain(|_| is_kept);
-        let (hub, now) = ((PARTITIONS, Gaps::default()), self.replica.now);
+        let (hub, now) = (
+            (PARTITIONS, Gaps::default(), Timestamp::NEVER),
+            self.replica.now,
+        );
         let mut run = ReportRun::new(
             &self.replica.reader(),
             hub,
             query.clone(),
-            (Decoders::default(), now),
+            (self.rules.compile_decoders().unwrap(), now),
         )
         .unwrap();
         let report = std::iter::repeat_with(|| run.step().transpose())
@@ -247,6 +253,28 @@ proptest! {
                 assert_same(&hub.try_report(query, true).unwrap().0, expected);
             }
             hub.expire();
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn a_complete_increase_is_that_of_the_events_whatever_the_counter_does(
+        moves in prop::collection::vec((1..20_u64, prop::sample::select(vec![0, 1, 1, 2, 3, 5, -1, -4, 50, -50, 100_000])), 2..30),
+    ) {
+        let (mut hub, mut last) = (Hub::new(Keep::DEFAULT_STEP), (0, 5));
+        hub.send(0, moves.into_iter().map(|(pause, change)| {
+            last = (last.0 + pause * pause * 3, last.1 + change);
+            ("a", last.0, f64::from(last.1))
+        }));
+        let mut steps = increase(0..12 * HOUR);
+        steps.steps.length = "5m".parse().ok();
+        let (expected, _) = hub.try_report(&steps, false).unwrap();
+        hub.expire();
+        for found in hub.try_report(&steps, true).unwrap().0.chunks(1).filter(|it| it[0].3) {
+            assert_same(found, &Vec::from_iter(expected.iter().filter(|it| it.0 == found[0].0).cloned()));
         }
     }
 }
@@ -341,35 +369,91 @@ fn a_range_or_zone_that_cuts_a_step_uses_the_events_while_they_exist() {
 }
 
 #[test]
-fn a_changed_definition_and_lost_events_make_their_rows_incomplete() {
+fn the_rows_before_a_change_of_the_definition_come_from_events_or_are_incomplete() {
     let (mut hub, days) = (
         Hub::new(Keep::DEFAULT_STEP),
         query(0..96 * HOUR, "1d", "UTC"),
     );
     hub.send(0, [("a", 0, 100.0), ("a", HOUR, 101.0)]);
-    hub.expire();
-    let wider = Measurement {
+    hub.pass(usize::MAX);
+    let narrower = Measurement {
         max: Some(1e6),
         ..hub.kept().0.clone()
     };
-    hub.rules.save_measurement("m", &wider, day(5)).unwrap();
+    hub.rules
+        .save_measurement("m", &narrower, at(24 * HOUR))
+        .unwrap();
     hub.send(
         0,
-        [24, 25, 95].map(|hour| ("a", hour * HOUR, 1000.0 + hour as f64)),
+        [25, 48, 49].map(|hour| ("a", hour * HOUR, 1000.0 + hour as f64)),
     );
+    assert_eq!(hub.show(&days, Aggregate::Count), "2 1 2");
     hub.expire();
-    assert_eq!(hub.show(&days, Aggregate::Count), "2? 2 1");
+    assert_eq!(hub.show(&days, Aggregate::Count), "2? 1? 2");
     assert_eq!(
-        hub.show(&increase(0..25 * HOUR), Aggregate::Increase),
+        hub.show(&increase(0..26 * HOUR), Aggregate::Increase),
         "1? 0? 1"
     );
+}
 
-    hub.send(0, [("a", 95 * HOUR + 1, 1.0)]);
+#[test]
+fn a_lost_event_may_have_had_readings_of_any_earlier_time() {
+    let (mut hub, days) = (
+        Hub::new(Keep::DEFAULT_STEP),
+        query(0..200 * HOUR, "1d", "UTC"),
+    );
+    hub.send(0, [("a", 0, 1.0)]);
+    hub.expire();
+    hub.send(0, [("a", 1, 1.0)]);
     hub.trim();
-    for _ in 0..2 {
-        assert_eq!(hub.show(&days, Aggregate::Count), "2? 2 1?");
-        hub.pass(usize::MAX);
-    }
+    hub.pass(usize::MAX);
+    hub.replica.now = day(12);
+    hub.send(0, [("a", 150 * HOUR, 1.0)]);
+    assert_eq!(hub.show(&days, Aggregate::Count), "1? 1");
+}
+
+#[test]
+fn unreadable_messages_make_rows_incomplete_as_with_events_and_after_a_new_decoder() {
+    let (mut hub, mut whole) = (Hub::new(Keep::DEFAULT_STEP), query(0..HOUR, "", "UTC"));
+    whole.by.clear();
+    hub.send(0, [("a", 0, 1.0)]);
+    hub.replica.append(&[one_shot(
+        &hub.devices[1],
+        &["[", "]"].map(|it| it.repeat(40)).concat(),
+    )]);
+    hub.expire();
+    assert_eq!(hub.show(&whole, Aggregate::Count), "1?");
+    hub.send(1, [("a", 0, 1.0)]);
+    assert_eq!(hub.show(&whole, Aggregate::Count), "2");
+    assert_eq!(hub.caveats(&whole, Caveat::UnreadableMessage), 1);
+    let decoder = Decoder {
+        device_prefix: "other".to_owned(),
+        topic: String::new(),
+        content_type: String::new(),
+        format: BodyFormat::Cbor,
+    };
+    hub.rules
+        .set_decoder("new", Some(&decoder), day(5))
+        .unwrap();
+    assert_eq!(hub.show(&whole, Aggregate::Count), "2?");
+}
+
+#[test]
+fn an_erased_range_leaves_its_rows_incomplete() {
+    let (mut hub, range) = (Hub::new(Keep::DEFAULT_STEP), increase(0..3 * HOUR));
+    hub.send(
+        0,
+        (0..4).map(|hour| ("a", hour * HOUR, 100.0 + hour as f64)),
+    );
+    hub.expire();
+    let (reader, device) = (hub.replica.reader(), &hub.devices[0].identity.device);
+    let found = reader.erase_summaries(
+        (&hub.kept().1, device),
+        &(at(HOUR)..at(2 * HOUR)),
+        &mut Vec::new(),
+    );
+    hub.commit(found.unwrap().unwrap().0);
+    assert_eq!(hub.show(&range, Aggregate::Count), "1 0? 1");
 }
 
 #[test]
@@ -379,7 +463,7 @@ fn the_sensors_beyond_the_limit_are_skipped_with_a_warning() {
     hub.expire();
     whole.by.clear();
     assert_eq!(hub.show(&whole, Aggregate::Count), "1024?");
-    assert_eq!(hub.caveats(&whole, Caveat::Skipped), 2);
+    assert_eq!(hub.caveats(&whole, Caveat::ExcessSensor), 2);
 }
 
 #[test]

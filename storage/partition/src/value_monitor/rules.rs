@@ -8,7 +8,7 @@ use std::time::Duration;
 use roost_model::alarm::{MessageReader, Reading, Severity, ValueConditions};
 use roost_model::document::{AlarmRules, RuleGroup, RuleOptions};
 use roost_model::query::Program;
-use roost_model::telemetry::Definitions;
+use roost_model::telemetry::{Definitions, FormerReadings};
 use roost_model::{ETag, Level, Record, Timestamp};
 
 use super::rule_set::{RuleIndex, RuleSet};
@@ -126,8 +126,12 @@ impl Rules {
         messages: &'a mut MessageReader,
         (record, at): (&'a Record, Timestamp),
     ) -> Option<Reading<'a>> {
-        let is_buffered = self.definitions.is_buffered_before(handover, record, at);
-        (!is_buffered).then(|| messages.read(record, at).taken_since(handover))
+        let former = self.definitions.former_readings(handover, record, at);
+        (former != FormerReadings::All).then(|| {
+            let mut reading = messages.read(record, at).taken_since(handover);
+            reading.has_former_readings = former == FormerReadings::Some;
+            reading
+        })
     }
 
     pub(super) fn has_windows(&self) -> bool {

@@ -1,6 +1,7 @@
 //! Reports across partitions, and after a restore into more of them.
 
-use serde_json::json;
+use reqwest::Method;
+use serde_json::{Value, json};
 
 use super::alarm_handling::Site;
 use super::path_in;
@@ -132,6 +133,19 @@ async fn a_kept_measurement_outlives_its_events_and_restores_into_more_partition
     restore(&mut site, "--no-events", "12").await;
     assert_eq!(site.run("telemetry meter-0 --json").await, "");
     assert_eq!(site.run(&report).await, EXPECTED);
+    let single = "/devices/meter-0/readings?measurement=kwh&from=2026-01-01";
+    let page: Value = site
+        .hub
+        .owner()
+        .call(Method::GET, single, None)
+        .await
+        .unwrap();
+    assert!(
+        page["warnings"].to_string().contains("single readings"),
+        "{page}"
+    );
+    let everything = site.json("report kwh --aggregate count").await;
+    assert_eq!(everything["rows"][0]["count"], 6 * 61, "{everything}");
     let twice = site
         .json(&format!("{BY_MONTH} --device meter-0 --device meter-0"))
         .await;
@@ -143,6 +157,7 @@ async fn a_kept_measurement_outlives_its_events_and_restores_into_more_partition
         ("set kwh --scale 2", "its summaries"),
         ("set kwh --keep 10years --keep-step 1h", "cannot change"),
         ("set kwh --keep 11years", "10years"),
+        ("set kwh --keep 1h --dry-run", "1day"),
         ("delete kwh", "--force"),
     ] {
         let error = site

@@ -152,7 +152,11 @@ async fn read_page(call: &Call, mut selection: ReadingQuery) -> Result<ReadingPa
             )
         })?;
     }
-    let mut page = ReadingPage::default();
+    let (mut page, mut retained_from) = (ReadingPage::default(), None);
+    let (from, is_kept) = (
+        selection.times.start,
+        !selection.measurement.keep.is_empty(),
+    );
     if let Some((query, older)) = queries.split_first() {
         let empty = ReadingHistory::new(selection.measurement, selection.times, step, generation);
         let (found, scan) = call.hub().history_readings(query, empty).await?;
@@ -172,6 +176,19 @@ async fn read_page(call: &Call, mut selection: ReadingQuery) -> Result<ReadingPa
         page.cursor = query
             .cursor(&scan)
             .or_else(|| older.iter().find_map(EventQuery::first_cursor));
+        retained_from = scan.retained_from;
+    }
+    if is_kept
+        && page.cursor.is_none()
+        && !from.is_never()
+        && retained_from.is_none_or(|it| from < it)
+    {
+        let reach = retained_from.map_or("have all expired".to_owned(), |it| {
+            format!("reach back to {}", it.to_iso())
+        });
+        page.warnings.push(format!(
+            "single readings come from events, which {reach}; a step includes the summaries"
+        ));
     }
     Ok(page)
 }

@@ -116,7 +116,7 @@ impl TelemetryArgs {
                 .await?;
             readings.extend(page.readings);
             page.warnings.iter().for_each(|text| input::warn(text));
-            invalid += if page.warnings.is_empty() {
+            invalid += if step.is_none() || page.warnings.is_empty() {
                 page.invalid
             } else {
                 0

@@ -63,7 +63,7 @@ impl AlarmRules {
         if let Some(earlier) = &replaced {
             saved.keep = earlier.keep.clone();
             if !earlier.extends(&saved) || !saved.extends(earlier) {
-                saved.keep.0.iter_mut().for_each(|it| it.revision += 1);
+                saved.keep.0.iter_mut().for_each(|it| it.revise(now));
             }
         }
         self.measurements.insert(name.to_owned(), saved);
@@ -92,6 +92,7 @@ impl AlarmRules {
                 period,
                 step: step.unwrap_or(Keep::DEFAULT_STEP),
                 revision: 0,
+                changed_at: Timestamp::NEVER,
             });
             if step.is_some_and(|it| it != keep.step) {
                 return invalid(format!(
@@ -104,6 +105,12 @@ impl AlarmRules {
         }
         self.measurements.insert(name.to_owned(), measurement);
         self.check_measurements()
+    }
+
+    /// Records that a decoder has changed the readings of the kept measurements.
+    pub fn revise_kept(&mut self, now: Timestamp) {
+        let kept = self.measurements.values_mut().flat_map(|it| &mut it.keep.0);
+        kept.for_each(|it| it.revise(now));
     }
 
     /// Returns the kept measurements with their names.
@@ -128,8 +135,7 @@ impl AlarmRules {
         if replaced.is_some_and(|earlier| Some(&earlier) != decoder) {
             let rules = self.measurements.keys().flat_map(|it| self.rules_on(it));
             self.renew(rules.collect(), now);
-            let kept = self.measurements.values_mut().flat_map(|it| &mut it.keep.0);
-            kept.for_each(|it| it.revision += 1);
+            self.revise_kept(now);
         }
         self.compile_decoders().map(drop)
     }

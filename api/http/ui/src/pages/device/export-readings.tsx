@@ -42,12 +42,18 @@ async function* pages<T extends { cursor?: string | null }>(route: string, query
 }
 
 /** Yields each row, the latest arrival first. A reading with a time of its own has a key that its repeats share. */
-async function* rowsOf(column: string, device: Charted, range: Range): AsyncGenerator<{ key?: string; row: Row }> {
+async function* rowsOf(
+  column: string,
+  device: Charted,
+  range: Range,
+  warn: (text: string) => void,
+): AsyncGenerator<{ key?: string; row: Row }> {
   const { id, module, sensors } = device;
   const [route, times] = [`/devices/${encode(id)}`, { from: iso(range.from), to: iso(range.to) }];
   const measurement = measurementIn(column);
   if (measurement) {
-    for await (const { readings } of pages<ReadingPage>(`${route}/readings`, { ...times, measurement })) {
+    for await (const { readings, warnings } of pages<ReadingPage>(`${route}/readings`, { ...times, measurement })) {
+      warnings?.forEach(warn);
       for (const { sensor, time, ownTime, source, value } of readings) {
         const key = ownTime && JSON.stringify([id, sensor, ownTime]);
         if (!sensors || sensors.includes(sensor)) yield { key, row: { id, sensor, time, value, source } };
@@ -66,8 +72,9 @@ async function* rowsOf(column: string, device: Charted, range: Range): AsyncGene
 
 async function exportReadings(column: string, devices: Charted[], range: Range): Promise<void> {
   const found = new Map<string | number, Row>();
+  const warnings: string[] = [];
   for (const device of devices) {
-    for await (const { key, row } of rowsOf(column, device, range)) {
+    for await (const { key, row } of rowsOf(column, device, range, (text) => warnings.push(text))) {
       // The first arrival counts, so it replaces its repeats, unless they are of an earlier source.
       const id = key ?? found.size;
       if ((row.source ?? 0) <= (found.get(id)?.source ?? Infinity)) found.set(id, row);
@@ -79,7 +86,9 @@ async function exportReadings(column: string, devices: Charted[], range: Range):
     ["deviceId", "sensor", "time", columnTitle(column)],
     ...rows.map(({ id, sensor, time, value }) => [id, sensor, time, value]),
   ]);
-  notify(`Exported ${plural(rows.length, "reading")}`);
+  const done = `Exported ${plural(rows.length, "reading")}`;
+  if (warnings.length) notify(`${done} from the stored messages. Reports also export the summaries`, "warn");
+  else notify(done);
 }
 
 /** `column` is a field, or the operand of a measurement. */

@@ -75,12 +75,27 @@ export function withLatest(points: Point[], latest: Point[], { from, to }: Range
 
 /** Returns a point for each sensor and step, the oldest first. A point's line is its sensor. */
 export async function loadReadings(id: string, name: string, range: Range, isWanted: () => boolean): Promise<Point[]> {
-  const keptStep = KEPT_STEPS[definitionOf(measurementOperand(name))?.keep?.step ?? ""] ?? 1;
-  // Summaries serve only whole kept steps. A short range that events may still cover keeps its finer steps.
-  const unit = range.from < now() - DAY - MINUTE || seriesStep(range) >= keptStep ? keptStep : 1;
-  const [from, to] = [Math.floor(range.from / unit) * unit, Math.ceil(range.to / unit) * unit];
-  const step = `${Math.max(seriesStep(range), unit) / SECOND}s`;
-  const query = { measurement: name, from: iso(from), to: iso(to), step };
+  const step = seriesStep(range);
+  const keptStep = KEPT_STEPS[definitionOf(measurementOperand(name))?.keep?.step ?? ""];
+  const fine = keptStep && step >= keptStep ? undefined : await loadSteps(id, name, range, step, isWanted);
+  if (fine && !(keptStep && fine.hasWarnings)) return fine.points;
+  // Summaries serve only whole kept steps. They are drawn where the events have expired.
+  const unit = keptStep ?? step;
+  const whole = { from: Math.floor(range.from / unit) * unit, to: Math.ceil(range.to / unit) * unit };
+  const { points } = await loadSteps(id, name, whole, Math.max(step, unit), isWanted);
+  const finer = fine?.points ?? [];
+  const end = finer[0]?.time ?? range.to;
+  return [...points.filter(({ time }) => range.from <= time && time < end), ...finer];
+}
+
+async function loadSteps(
+  id: string,
+  name: string,
+  { from, to }: Range,
+  step: number,
+  isWanted: () => boolean,
+): Promise<{ points: Point[]; hasWarnings: boolean }> {
+  const query = { measurement: name, from: iso(from), to: iso(to), step: `${step / SECOND}s` };
   const entries: Reading[] = [];
   let page: ReadingPage | undefined;
   do {
@@ -90,7 +105,8 @@ export async function loadReadings(id: string, name: string, range: Range, isWan
   } while (page.cursor && isWanted());
   // During an upgrade from 0.7, steps come in pages by arrival, so they can recur, and lack the times of their readings.
   const steps = Map.groupBy(entries, ({ sensor, time }) => `${time} ${sensor}`).values();
-  return [...steps].map(mergeSteps).sort((a, b) => a.time - b.time);
+  const points = [...steps].map(mergeSteps).sort((a, b) => a.time - b.time);
+  return { points, hasWarnings: Boolean(page.warnings?.length) };
 }
 
 function mergeSteps(steps: Reading[]): Point {
@@ -136,6 +152,7 @@ export function MeasurementChart({ subject, definition, rows, period, rules, onZ
   const lines = [...new Set([...sensors.filter((sensor) => alarmed.includes(sensor)), ...sensors])].slice(0, MOST_LINES);
   const points = withLatest(all, latest, range).filter(({ line = "" }) => lines.includes(line));
   const gaps = [...Map.groupBy(points, ({ line }) => line).values()].map((own) => longestGap(range, own));
+  gaps.push(2 * (KEPT_STEPS[definition.keep?.step ?? ""] ?? 0));
   const format = (value: number): string => withUnit(value, definition);
   const values = latest.map(({ value }) => value);
   const extremes = values.length ? [Math.min(...values), Math.max(...values)] : [];

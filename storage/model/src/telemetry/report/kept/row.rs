@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::Keep;
-use super::step::{PendingReading, StepSummary};
+use super::step::{PendingReading, StepSummary, revision_of};
+use crate::body::Decoders;
 use crate::id::PartitionId;
 use crate::sequence::SequenceNumber;
+use crate::telemetry::Keep;
 use crate::telemetry::report::Caveat;
 use crate::telemetry::report::summary::Readings;
 use crate::time::Timestamp;
@@ -38,7 +39,7 @@ impl SummaryRow {
     /// of the step. Otherwise the reading is skipped, so that none counts twice.
     pub fn accept<'e>(
         &mut self,
-        keep: &Keep,
+        (keep, decoders): (&Keep, &Decoders),
         mut readings: Vec<PendingReading>,
         earlier: impl Iterator<Item = &'e PendingReading>,
     ) -> Vec<StepSummary> {
@@ -86,7 +87,10 @@ impl SummaryRow {
             let until = self.until.entry(origin.partition).or_default();
             *until = origin.sequence.next().max(*until);
         }
-        Vec::from_iter(readings.iter().map(|it| StepSummary::of(it, keep.revision)))
+        Vec::from_iter(readings.iter().map(|it| match it.caveat {
+            Some(Caveat::UnreadableMessage) => StepSummary::of(it, revision_of(decoders)),
+            _ => StepSummary::of(it, keep.revision),
+        }))
     }
 
     /// Adds the result of [`Self::accept`].
@@ -103,10 +107,18 @@ impl SummaryRow {
         }
     }
 
-    /// Removes the steps that have a reading within `times`, and returns their number.
-    pub fn erase(&mut self, times: &Range<Timestamp>) -> usize {
+    /// Erases the steps that have a reading within `times`, and returns the number of those with readings, or `None` if there
+    /// is no such step. Unless all times are erased, the steps stay as marks, so that reports know of the gap.
+    pub fn erase(&mut self, times: &Range<Timestamp>) -> Option<usize> {
         let overlaps = |[first, last]: [Timestamp; 2]| first < times.end && times.start <= last;
-        self.steps.extract_if(.., |it| overlaps(it.times())).count()
+        let erased = self.steps.iter_mut().filter(|it| overlaps(it.times()));
+        let count = erased
+            .map(|it| usize::from(it.erase()))
+            .reduce(|all, one| all + one);
+        if *times == (Timestamp::NEVER..Timestamp::MAX) {
+            self.steps.clear();
+        }
+        count
     }
 
     fn includes(&self, reading: &PendingReading) -> bool {

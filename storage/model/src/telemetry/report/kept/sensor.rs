@@ -2,7 +2,8 @@
 
 use std::ops::Range;
 
-use super::step::{CAVEATS, StepSummary};
+use super::step::{CAVEATS, StepSummary, revision_of};
+use crate::body::Decoders;
 use crate::id::DeviceId;
 use crate::telemetry::MAX_SKEW;
 use crate::telemetry::report::increase::{Counter, is_reset};
@@ -19,13 +20,57 @@ struct KeptSensor<'a> {
     query: &'a ReadingQuery,
     device: &'a DeviceId,
     report: &'a mut Report,
-    /// The known readings of a counter, each with its revision.
-    points: Vec<(Timestamp, f64, u32)>,
-    /// The times at which a counter may have been reset, or may have had an outlier.
-    irregular: Vec<Timestamp>,
+    /// The known readings of a counter.
+    points: Vec<Point>,
+}
+
+#[derive(Clone, Copy)]
+struct Point {
+    time: Timestamp,
+    value: f64,
+    revision: u32,
+    /// Whether the counter may have been reset within its step, or have had an outlier there.
+    is_irregular: bool,
 }
 
 impl DeviceReadings {
+    /// Adds the summaries that count the device's unreadable messages, except those from before `since`.
+    ///
+    /// # Errors
+    /// Names the limit if there are too many groups.
+    pub fn add_unreadable(
+        &mut self,
+        (query, decoders): (&ReadingQuery, &Decoders),
+        since: Timestamp,
+        summaries: impl Iterator<Item = StepSummary>,
+        report: &mut Report,
+    ) -> Result<(), String> {
+        let (arrivals, mut steps) = (query.arrivals(), SensorSteps::new(query));
+        let step = query
+            .measurement
+            .keep
+            .get()
+            .map(|it| it.step)
+            .unwrap_or_default();
+        for summary in summaries.filter(|it| it.time >= since && arrivals.contains(&it.time)) {
+            let count = summary.count(Caveat::UnreadableMessage);
+            report.note(Caveat::UnreadableMessage, count.into(), || {
+                self.device.to_string()
+            });
+            self.has_unreadable |= count > 0;
+            // The present decoders might have found readings.
+            if count > 0 && (summary.revision != revision_of(decoders) || summary.has_reset) {
+                let start = if query.measurement.has_times() {
+                    Timestamp::NEVER
+                } else {
+                    summary.time
+                };
+                steps.add_gap(start..summary.time.saturating_add(step));
+            }
+        }
+        report.add(self.key_of(query, String::new()), steps.into_group())
+    }
+
     /// Adds a sensor's summaries to a report, except those that may have a reading from before `since`. Those of the same
     /// step must come in the order of their arrival.
     ///
@@ -49,22 +94,23 @@ impl DeviceReadings {
             device: &self.device,
             report,
             points: Vec::new(),
-            irregular: Vec::new(),
         };
         let mut is_sensor = false;
         for summary in summaries {
             let [first, last] = summary.times();
             if first < visible_from {
-                sensor
-                    .steps
-                    .add_gap(first.max(since)..Timestamp(last.0 + 1));
+                let hidden = query.clip(first.max(since)..Timestamp(last.0 + 1));
+                sensor.note(
+                    Caveat::CutSummary,
+                    (!hidden.is_empty()).into(),
+                    hidden.start,
+                );
+                sensor.steps.add_gap(hidden);
                 continue;
             }
             if first < self.in_service.start {
                 self.in_service.start = Timestamp::NEVER;
             }
-            let is_unreadable = summary.count(Caveat::UnreadableMessage) > 0;
-            self.has_unreadable |= is_unreadable && query.times.contains(&first);
             is_sensor |= summary.readings.is_some()
                 && (query.has_increase || query.times.contains(&first))
                 || query.has_increase && summary.count(Caveat::InvalidReading) > 0;
@@ -90,18 +136,15 @@ impl KeptSensor<'_> {
         if within.is_empty() {
             return Ok(());
         }
-        let keep = self.query.measurement.keep.get();
-        let is_outdated = keep.is_some_and(|it| it.revision != summary.revision);
         let is_cut = within != times;
-        let mut is_doubtful =
-            is_cut || is_outdated || summary.readings.is_some_and(|it| !it.sum.is_finite());
+        let mut is_doubtful = is_cut || summary.readings.is_some_and(|it| !it.sum.is_finite());
         self.note(Caveat::CutSummary, is_cut.into(), first);
-        self.note(Caveat::EarlierDefinition, is_outdated.into(), first);
         for (caveat, count) in CAVEATS.into_iter().zip(summary.caveats) {
             self.note(caveat, count, first);
-            is_doubtful |=
-                count > 0 && !matches!(caveat, Caveat::UnreadableMessage | Caveat::InvalidReading);
+            is_doubtful |= count > 0 && caveat != Caveat::InvalidReading;
         }
+        let is_irregular = self.query.has_increase && summary.has_reset;
+        self.note(Caveat::IrregularSummary, is_irregular.into(), first);
         if is_doubtful {
             self.steps.add_gap(times);
         }
@@ -121,18 +164,22 @@ impl KeptSensor<'_> {
         let Some(readings) = summary.readings else {
             return Ok(());
         };
-        let (first, last, revision) = (readings.first, readings.last, summary.revision);
-        self.points.push((first.0, first.1, revision));
-        if summary.has_reset {
-            self.irregular.push(first.0);
-            if is_reset(first.1, last.1) && readings.stats.max > first.1 && last.0 > first.0 {
-                self.points
-                    .push((Timestamp(last.0.0 - 1), readings.stats.max, revision));
-            }
-        }
-        if readings.stats.count > 1 {
-            self.points.push((last.0, last.1, revision));
-        }
+        let (first, last, max) = (readings.first, readings.last, readings.stats.max);
+        let has_peak =
+            summary.has_reset && is_reset(first.1, last.1) && max > first.1 && last.0 > first.0;
+        let peak = has_peak.then(|| (Timestamp(last.0.0 - 1), max));
+        let known = [
+            Some(first),
+            peak,
+            (readings.stats.count > 1).then_some(last),
+        ];
+        self.points
+            .extend(known.into_iter().flatten().map(|(time, value)| Point {
+                time,
+                value,
+                revision: summary.revision,
+                is_irregular: summary.has_reset,
+            }));
         if self.points.len() > MAX_POINTS {
             return Err(format!(
                 "an increase reads at most {} steps of each sensor: use a shorter range",
@@ -145,11 +192,11 @@ impl KeptSensor<'_> {
     /// Adds the rises, except those across a change of the definition.
     fn add_rises(&mut self, in_service: &Range<Timestamp>) -> Result<(), String> {
         let mut points = std::mem::take(&mut self.points);
-        points.sort_by_key(|it| it.0);
+        points.sort_by_key(|it| it.time);
         let is_silent = self.steps.count() == 0;
         let mut previous = None;
-        for run in points.chunk_by(|left, right| left.2 == right.2) {
-            let counter = Counter::of(&Vec::from_iter(run.iter().map(|it| (it.0, it.1))));
+        for run in points.chunk_by(|left, right| left.revision == right.revision) {
+            let counter = Counter::of(&Vec::from_iter(run.iter().map(|it| (it.time, it.value))));
             // The readings next to an outlier are not kept, so the rise that passes it may be split differently.
             for time in &counter.outliers {
                 let after = counter.rises.partition_point(|it| it.times.end <= *time);
@@ -159,21 +206,25 @@ impl KeptSensor<'_> {
             }
             self.steps.add_counter(counter, self.device, self.report)?;
             self.steps
-                .add_gap(previous.unwrap_or(Timestamp::MAX)..run[0].0);
-            previous = run.last().map(|it| it.0);
+                .add_gap(previous.unwrap_or(Timestamp::MAX)..run[0].time);
+            previous = run.last().map(|it| it.time);
         }
-        for time in std::mem::take(&mut self.irregular) {
-            self.steps.add_gap(time..Timestamp(time.0 + 1));
-            self.note(
-                Caveat::IrregularSummary,
-                self.query.times.contains(&time).into(),
-                time,
-            );
+        // The readings that are not kept could show that a point is an outlier, which changes the rises on both its sides.
+        for (index, point) in points.iter().enumerate() {
+            let before = points[index.saturating_sub(1)];
+            let after = points.get(index + 1).unwrap_or(point);
+            if point.is_irregular
+                || is_reset(before.value, point.value)
+                || is_reset(point.value, after.value)
+            {
+                self.steps
+                    .add_gap(before.time..after.time.max(Timestamp(point.time.0 + 1)));
+            }
         }
         let span = points
             .first()
             .zip(points.last())
-            .map(|(first, last)| [first.0, last.0]);
+            .map(|(first, last)| [first.time, last.time]);
         self.steps
             .add_absence(span, is_silent, (self.device, in_service), self.report);
         Ok(())

@@ -2,22 +2,24 @@
 
 use bincode::{Decode, Encode};
 
-use crate::body::Unreadable;
+use crate::body::{Decoders, Unreadable};
 use crate::id::{Generation, PartitionId};
 use crate::sequence::SequenceNumber;
-use crate::telemetry::SensorReading;
 use crate::telemetry::report::Caveat;
 use crate::telemetry::report::increase::is_reset;
 use crate::telemetry::report::summary::Readings;
+use crate::telemetry::{Measurement, SensorReading};
 use crate::time::Timestamp;
 
 /// The caveats that a summary counts. They are encoded by position.
-pub(super) const CAVEATS: [Caveat; 5] = [
+pub(super) const CAVEATS: [Caveat; 7] = [
     Caveat::UnreadableMessage,
     Caveat::InvalidReading,
     Caveat::Conflict,
     Caveat::BadTime,
     Caveat::Skipped,
+    Caveat::ExcessSensor,
+    Caveat::Erased,
 ];
 
 /// The event that has a reading.
@@ -51,13 +53,19 @@ pub struct StepSummary {
     pub(super) readings: Option<Readings>,
     /// The count of each of [`CAVEATS`].
     pub(super) caveats: [u32; CAVEATS.len()],
-    /// The oldest [revision](super::Keep::revision) that has contributed.
+    /// The oldest [revision](crate::telemetry::Keep::revision) that has contributed. For unreadable messages, it
+    /// identifies the [decoders](revision_of) instead.
     pub(super) revision: u32,
-    /// Whether the readings may not be those of a counter that has kept counting.
+    /// Whether the readings may not be those of a counter that has kept counting, or are of several revisions.
     pub(super) has_reset: bool,
 }
 
 impl PendingReading {
+    /// The name under which a device's unreadable messages are counted. It is longer than that of any sensor.
+    pub fn unreadable_sensor() -> String {
+        "?".repeat(Measurement::MAX_SENSOR_BYTES + 1)
+    }
+
     /// Converts what a measurement has found in a message.
     pub fn all_of(
         origin: EventOrigin,
@@ -65,7 +73,7 @@ impl PendingReading {
     ) -> impl Iterator<Item = Self> + use<> {
         let unreadable = found.is_err().then(|| Self {
             origin,
-            sensor: String::new(),
+            sensor: Self::unreadable_sensor(),
             time: origin.arrived_at,
             value: None,
             caveat: Some(Caveat::UnreadableMessage),
@@ -90,7 +98,7 @@ impl PendingReading {
     /// Turns the reading of a sensor beyond the limit into a caveat of the device.
     pub fn skip(&mut self) {
         self.sensor.clear();
-        self.replace_by(Caveat::Skipped);
+        self.replace_by(Caveat::ExcessSensor);
     }
 
     pub(super) fn replace_by(&mut self, caveat: Caveat) {
@@ -112,6 +120,22 @@ impl StepSummary {
     /// Returns the times of the first and the last reading.
     pub fn times(&self) -> [Timestamp; 2] {
         [self.time, self.readings.map_or(self.time, |it| it.last.0)]
+    }
+
+    /// Returns whether there were readings. Only the fact that they were erased remains.
+    pub(super) fn erase(&mut self) -> bool {
+        let had_readings = self.readings.is_some();
+        *self = Self {
+            time: self.time,
+            caveats: CAVEATS.map(|it| (it == Caveat::Erased).into()),
+            revision: self.revision,
+            ..Self::default()
+        };
+        had_readings
+    }
+
+    pub fn is_erased(&self) -> bool {
+        self.readings.is_none() && self.count(Caveat::Erased) > 0
     }
 
     /// Adds the summary of one reading.
@@ -143,4 +167,9 @@ impl StepSummary {
         let mut counts = CAVEATS.into_iter().zip(self.caveats);
         counts.find(|it| it.0 == caveat).map_or(0, |it| it.1)
     }
+}
+
+/// Returns a number that changes with the decoders.
+pub(super) fn revision_of(decoders: &Decoders) -> u32 {
+    decoders.version().map_or(0, |it| it.0 as u32)
 }
