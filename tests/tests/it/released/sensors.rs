@@ -7,8 +7,10 @@
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use roost_harness::ServiceClient;
-use serde_json::json;
+use anyhow::ensure;
+use reqwest::Method;
+use roost_harness::{ServiceClient, Timeout, until};
+use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::fleet::{Entries, get, keyed_by};
@@ -49,6 +51,35 @@ pub(super) async fn read_measurement(hub: &ServiceClient) -> anyhow::Result<Entr
         (MEASUREMENT.into(), measurement),
         ("alarms on a measurement".into(), open.into()),
     ]))
+}
+
+pub(super) async fn keep_measurement(hub: &ServiceClient) -> anyhow::Result<Value> {
+    let mut measurement = get(hub, "/measurements/pressure").await?;
+    measurement["keep"] = json!({"for": "10years"});
+    hub.call(Method::PUT, "/measurements/pressure", Some(&measurement))
+        .await
+}
+
+/// Checks that keeping begins with the events that the release has stored.
+pub(super) async fn assert_old_events_are_summarized(hub: &ServiceClient) -> anyhow::Result<()> {
+    let path = "/readings?measurement=pressure&aggregate=count,sum&by=sensor&from=2026-01-01";
+    let from_events = get(hub, path).await?;
+    assert!(
+        from_events["rows"][0]["count"].as_u64() > Some(0),
+        "{from_events}"
+    );
+    keep_measurement(hub).await?;
+    let summarized = until("the summaries", Timeout::seconds(60), async || {
+        let status = get(hub, "/measurements/pressure/summaries").await?;
+        ensure!(
+            status["lagSeconds"] == 0 && status["oldest"].is_string(),
+            "{status}"
+        );
+        Ok(())
+    });
+    summarized.await?;
+    assert_eq!(get(hub, path).await?["rows"], from_events["rows"]);
+    Ok(())
 }
 
 /// Polls for messages with the certificate that the release issued to `device`, and returns the HTTP status.

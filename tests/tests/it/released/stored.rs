@@ -51,6 +51,11 @@ async fn data_stored_by_a_release_is_read_unchanged() {
         }
         if recorded.contains_key(sensors::MEASUREMENT) {
             current.extend(sensors::read_measurement(&hub).await.unwrap());
+            let refusal = sensors::keep_measurement(&hub).await.unwrap_err();
+            assert!(
+                refusal.to_string().contains("kept measurements"),
+                "{refusal}"
+            );
         }
         if recorded.contains_key(SECOND_HUB) {
             current.insert(SECOND_HUB.to_owned(), export_of_second_hub(&copy.path()));
@@ -64,6 +69,11 @@ async fn data_stored_by_a_release_is_read_unchanged() {
             roost(&copy.path(), "backup verify ../first-hub.backup");
             assert_upgrade_is_announced(&hub, &copy.path()).await;
             jobs::finish_paused_rollout(&hub).await.unwrap();
+        }
+        if recorded.contains_key(sensors::MEASUREMENT) {
+            sensors::assert_old_events_are_summarized(&hub)
+                .await
+                .unwrap();
         }
         let mut lost = Vec::new();
         compare(
