@@ -18,8 +18,8 @@ pub use fleet::{
 };
 pub use latest::LatestValues;
 pub use measurement::{
-    Clock, DecoderPreview, Definitions, FormerReadings, InvalidReading, Keep, MAX_SENSOR_LEAD,
-    MAX_SKEW, Measurement, MeasurementPreview, Parsed, PreviewQuery, PreviewWarning, Proposal,
+    Clock, DecoderPreview, Definitions, InvalidReading, Keep, MAX_SENSOR_LEAD, MAX_SKEW,
+    Measurement, MeasurementPreview, Parsed, PreviewQuery, PreviewWarning, Proposal,
     ReadingHistory, ReadingStats, SensorReading, Source, SourceSummary,
 };
 pub(crate) use measurement::{Envelope, plausible_time};

@@ -313,17 +313,18 @@ class Customers(unittest.TestCase):
         self.tag("straddling", customer="first-owner")
         self.hub.call("PUT", "/measurements/v", {"sources": [{"path": "log[*].v", "time": "at"}]})
         self.addCleanup(self.hub.call, "DELETE", "/measurements/v")
-        rules = {"item": "$body.log[0].v > 50", "any": "field('log[*].v') > 50", "top": "$body.battery < 5"}
+        rules = {"item": "$body.log[0].v > 50", "any": "field('log[*].v') > 50", "top": "$body.t > 50"}
         for name, condition in (rules | {"measured": "measurement('v') > 50"}).items():
             rule = {"raiseWhen": condition, "targetCondition": "deviceId = 'straddling'"}
             self.hub.call("PUT", f"/alarms/rules/{name}", rule)
             self.addCleanup(self.hub.call, "DELETE", f"/alarms/rules/{name}")
         self.tag("straddling", customer="next-owner")
         log = [{"at": time.time() - 60, "v": 7654.5}, {"at": time.time() + 1, "v": 61}]
-        self.hub.call("POST", "/devices/straddling/messages/events", {"log": log, "battery": 1})
+        body = {"log": log, "t": 7654.5, "at": log[0]["at"]}
+        self.hub.call("POST", "/devices/straddling/messages/events", body)
         self.await_alarms("straddling", 2)
         alarms = self.caller("next-owner").call("GET", "/alarms?latest=true")["alarms"]
-        self.assertEqual(sorted(it["rule"] for it in alarms), ["measured", "top"])
+        self.assertEqual(sorted(it["rule"] for it in alarms), ["any", "measured"])
         self.assertNotIn("7654", str(alarms))
 
     def test_a_handover_makes_the_queued_messages_expire_and_another_change_does_not(self):

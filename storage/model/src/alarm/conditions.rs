@@ -240,11 +240,7 @@ impl ValueConditions {
         if let Some(measurement) = &self.measurement {
             return self.judge_readings(reading, twin, measurement, visit);
         }
-        let is_recent = |it: &Verdict| match it.time {
-            Some(time) => time >= reading.since,
-            // Without a time, a nested value may be one of the former readings.
-            None => !reading.has_former_readings || !self.inputs().any(Input::is_nested),
-        };
+        let is_recent = |it: &Verdict| it.time.is_none_or(|time| time >= reading.since);
         if !self.tests_every_item {
             let item = Item::whole(reading);
             if let Some(verdict) = self.verdict(&item, twin).filter(is_recent) {

@@ -45,8 +45,6 @@ pub struct Reading<'a> {
     pub(super) enqueued_at: Timestamp,
     /// Readings with an earlier time are left out.
     pub(super) since: Timestamp,
-    /// Whether the body is known to have such readings.
-    pub has_former_readings: bool,
     /// Whether it is a gateway's notice.
     pub(super) is_notice: bool,
     /// The members of the body that the rules read, if they were parsed in advance.
@@ -122,7 +120,6 @@ impl MessageReader {
             is_notice: payload.is_notice(),
             enqueued_at,
             since: Timestamp::NEVER,
-            has_former_readings: false,
             is_simple: is_simple && members.is_some(),
             members,
             message: OnceCell::new(),

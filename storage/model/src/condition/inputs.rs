@@ -92,12 +92,6 @@ impl Input {
         }))
     }
 
-    /// Returns whether it reads a value within one of the body's members or items.
-    pub(crate) fn is_nested(&self) -> bool {
-        self.history_name()
-            .is_some_and(|it| it.is_empty() || it.contains(['.', '[']))
-    }
-
     pub(crate) fn is_in_body(&self) -> bool {
         self.expression.is_in_body()
     }

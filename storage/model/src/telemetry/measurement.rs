@@ -7,6 +7,7 @@ mod candidates;
 mod clock;
 mod extract;
 mod findings;
+mod handover;
 mod history;
 mod keep;
 mod parsed;
@@ -36,10 +37,7 @@ pub use self::warnings::PreviewWarning;
 use crate::body::Decoders;
 use crate::codec::Extension;
 use crate::etag::ETag;
-use crate::event::Record;
 use crate::level::Level;
-use crate::telemetry::Fields;
-use crate::time::Timestamp;
 
 /// Captures a part of a topic or of a key, or a position in an array, as the name of a sensor.
 const SENSOR_PLACEHOLDER: &str = "{sensor}";
@@ -65,46 +63,6 @@ pub struct Measurement {
 pub struct Definitions {
     pub decoders: Decoders,
     pub measurements: BTreeMap<String, Measurement>,
-}
-
-/// Which of a message's readings with their own times precede the handover of its device.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FormerReadings {
-    None,
-    Some,
-    All,
-}
-
-impl Definitions {
-    /// Returns whether a message has a reading from before a handover. The next customer must not see its body.
-    pub fn has_reading_before(&self, handover: Timestamp, record: &Record, at: Timestamp) -> bool {
-        self.former_readings(handover, record, at) != FormerReadings::None
-    }
-
-    /// Compares the own times of a message's readings with that of a handover.
-    pub fn former_readings(
-        &self,
-        handover: Timestamp,
-        record: &Record,
-        at: Timestamp,
-    ) -> FormerReadings {
-        let timed = self.measurements.values().filter(|it| it.has_times());
-        if handover.is_never() || timed.clone().next().is_none() {
-            return FormerReadings::None;
-        }
-        let Ok(fields) = Fields::of(record, &self.decoders) else {
-            return FormerReadings::None;
-        };
-        let readings = timed.flat_map(|it| it.extract(record, &fields, at));
-        let (former, later): (Vec<_>, Vec<_>) = readings
-            .filter(|it| it.clock.is_own())
-            .partition(|it| it.time < handover);
-        match (former.is_empty(), later.is_empty()) {
-            (true, _) => FormerReadings::None,
-            (false, false) => FormerReadings::Some,
-            (false, true) => FormerReadings::All,
-        }
-    }
 }
 
 // A valid definition has no NaN.

@@ -245,9 +245,13 @@ impl Report {
             .min()
             .zip(lost.map(|it| it.end).max())
         {
+            let from = if start.is_never() {
+                String::new()
+            } else {
+                format!("from {} ", format(start))
+            };
             warnings.push(format!(
-                "readings between {} and {} may be missing, because events were deleted before they were summarized",
-                format(start.max(query.times.start)),
+                "readings {from}until {} may be missing, because events were deleted before they were summarized",
                 format(end)
             ));
         }

@@ -185,9 +185,14 @@ impl Reader {
         };
         cursor.clone_from(&last.key.bytes);
         let (mut transaction, mut count) = (Transaction::default(), 0);
+        let current = self
+            .identity(&Identity::device(device.clone()))?
+            .map(|it| it.generation);
         for stored in page {
             let mut row = summary::decode(&stored.value)?;
-            if let Some(erased) = row.erase(times) {
+            // No report expects readings of a deleted device.
+            let is_registered = Some(Series::parse(&stored.key.bytes)?.0.generation) == current;
+            if let Some(erased) = row.erase(keep, times, is_registered) {
                 let value = (!row.steps.is_empty())
                     .then(|| summary::encode(&row))
                     .transpose()?;

@@ -454,6 +454,15 @@ fn an_erased_range_leaves_its_rows_incomplete() {
     );
     hub.commit(found.unwrap().unwrap().0);
     assert_eq!(hub.show(&range, Aggregate::Count), "1 0? 1");
+
+    hub.send(1, [("a", 0, 1.0)]);
+    let (everything, device) = (
+        Timestamp::NEVER..Timestamp::MAX,
+        &hub.devices[0].identity.device,
+    );
+    let found = reader.erase_summaries((&hub.kept().1, device), &everything, &mut Vec::new());
+    hub.commit(found.unwrap().unwrap().0);
+    assert_eq!(hub.show(&query(0..HOUR, "", "UTC"), Aggregate::Count), "1?");
 }
 
 #[test]

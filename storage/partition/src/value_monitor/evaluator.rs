@@ -161,12 +161,11 @@ impl Evaluator {
             sequence,
             at,
         };
-        let found = self
-            .rules
-            .read_since(device.handed_over_at, &mut self.messages, (record, at));
-        let Some(mut reading) = found else {
+        let since = device.handed_over_at;
+        let Some(part) = self.rules.definitions.part_since(since, record, at) else {
             return Ok(());
         };
+        let mut reading = self.messages.read(&part, at).taken_since(since);
         if self.rules.has_windows() {
             let mut windows = self.windows.lock();
             let states = windows.add(&message, &reading)?;

@@ -173,12 +173,11 @@ impl Evaluator {
         let device = self
             .senders
             .device(identity::device_part(record.identity_key()))?;
-        let recent = self
-            .rules
-            .read_since(device.handed_over_at, &mut self.messages, (record, at));
-        let Some(mut reading) = recent else {
+        let since = device.handed_over_at;
+        let Some(part) = self.rules.definitions.part_since(since, record, at) else {
             return Ok(());
         };
+        let mut reading = self.messages.read(&part, at).taken_since(since);
         if self.rules.has_windows() {
             let message = StoredMessage {
                 reader: &self.reader,

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use roost_model::alarm::{MessageReader, Reading, Severity, ValueConditions};
+use roost_model::alarm::{MessageReader, Severity, ValueConditions};
 use roost_model::document::{AlarmRules, RuleGroup, RuleOptions};
 use roost_model::query::Program;
-use roost_model::telemetry::{Definitions, FormerReadings};
-use roost_model::{ETag, Level, Record, Timestamp};
+use roost_model::telemetry::Definitions;
+use roost_model::{ETag, Level, Timestamp};
 
 use super::rule_set::{RuleIndex, RuleSet};
 use crate::error::PartitionError;
@@ -28,7 +28,7 @@ pub(super) struct Rules {
     pub(super) skips_repeats: bool,
     /// The time of the monitor's last step, in milliseconds. `None` at a level without handovers.
     now: Option<AtomicU64>,
-    definitions: Definitions,
+    pub(super) definitions: Definitions,
     pub(super) decoders_etag: ETag,
 }
 
@@ -117,21 +117,6 @@ impl Rules {
             .as_ref()
             .map(|it| Timestamp(it.load(Ordering::Relaxed)));
         now.map_or(Timestamp::NEVER, |now| row.handed_over_at(now))
-    }
-
-    /// Reads the part of a message that is not from before its device's handover, if there is one.
-    pub(super) fn read_since<'a>(
-        &self,
-        handover: Timestamp,
-        messages: &'a mut MessageReader,
-        (record, at): (&'a Record, Timestamp),
-    ) -> Option<Reading<'a>> {
-        let former = self.definitions.former_readings(handover, record, at);
-        (former != FormerReadings::All).then(|| {
-            let mut reading = messages.read(record, at).taken_since(handover);
-            reading.has_former_readings = former == FormerReadings::Some;
-            reading
-        })
     }
 
     pub(super) fn has_windows(&self) -> bool {

@@ -279,11 +279,15 @@ fn earlier_readings(
             if is_enough || at < missing.start || !device.has_sent(record, at) {
                 return ControlFlow::Break(());
             }
-            let recent =
-                message
-                    .rules
-                    .read_since(device.handed_over_at, &mut messages, (record, at));
-            let readings = recent.map_or_else(Vec::new, |it| it.readings_of(measurement).to_vec());
+            let since = device.handed_over_at;
+            let readings = match message.rules.definitions.part_since(since, record, at) {
+                Some(part) => messages
+                    .read(&part, at)
+                    .taken_since(since)
+                    .readings_of(measurement)
+                    .to_vec(),
+                None => Vec::new(),
+            };
             let is_outdated = readings.last().is_some_and(|it| it.time < missing.start);
             outdated += usize::from(is_outdated && at < missing.end);
             count += readings.len();

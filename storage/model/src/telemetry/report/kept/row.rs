@@ -108,16 +108,26 @@ impl SummaryRow {
     }
 
     /// Erases the steps that have a reading within `times`, and returns the number of those with readings, or `None` if there
-    /// is no such step. Unless all times are erased, the steps stay as marks, so that reports know of the gap.
-    pub fn erase(&mut self, times: &Range<Timestamp>) -> Option<usize> {
-        let overlaps = |[first, last]: [Timestamp; 2]| first < times.end && times.start <= last;
-        let erased = self.steps.iter_mut().filter(|it| overlaps(it.times()));
-        let count = erased
-            .map(|it| usize::from(it.erase()))
-            .reduce(|all, one| all + one);
-        if *times == (Timestamp::NEVER..Timestamp::MAX) {
-            self.steps.clear();
-        }
+    /// is no such step. With `leaves_marks`, the steps stay empty, so that reports know of the gap.
+    pub fn erase(
+        &mut self,
+        keep: &Keep,
+        times: &Range<Timestamp>,
+        leaves_marks: bool,
+    ) -> Option<usize> {
+        let mut count = None;
+        self.steps.retain_mut(|step| {
+            let [first, last] = step.times();
+            let is_erased = first < times.end && times.start <= last;
+            if is_erased {
+                *count.get_or_insert(0) += usize::from(step.readings.is_some());
+                *step = StepSummary::erased(
+                    Timestamp(keep.step_at(first) * keep.step_millis()),
+                    step.revision,
+                );
+            }
+            !is_erased || leaves_marks
+        });
         count
     }
 

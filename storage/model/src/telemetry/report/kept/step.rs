@@ -122,16 +122,14 @@ impl StepSummary {
         [self.time, self.readings.map_or(self.time, |it| it.last.0)]
     }
 
-    /// Returns whether there were readings. Only the fact that they were erased remains.
-    pub(super) fn erase(&mut self) -> bool {
-        let had_readings = self.readings.is_some();
-        *self = Self {
-            time: self.time,
+    /// Returns the mark of a step whose readings were erased.
+    pub(super) fn erased(time: Timestamp, revision: u32) -> Self {
+        Self {
+            time,
             caveats: CAVEATS.map(|it| (it == Caveat::Erased).into()),
-            revision: self.revision,
+            revision,
             ..Self::default()
-        };
-        had_readings
+        }
     }
 
     pub fn is_erased(&self) -> bool {
