@@ -62,7 +62,7 @@ pub struct SummaryStatus {
     pub bytes: u64,
     /// The time of the oldest summarized reading; `null` without any.
     pub oldest: Option<String>,
-    /// The age of the oldest event that is not summarized. Reports include such events.
+    /// The age of the oldest event that is not summarized, or 0 if there is none. Reports include such events.
     pub lag_seconds: u64,
 }
 
