@@ -235,7 +235,7 @@ impl ReportRun {
     ) -> Result<usize, ReportError> {
         let (mut count, mut failure) = (0, Ok(()));
         let decoders = self.messages.decoders().clone();
-        let mut next_page = || -> Result<Vec<StepSummary>, PartitionError> {
+        let mut next_page = || -> Result<_, PartitionError> {
             let mut page = BTreeMap::<u32, SummaryRow>::from_iter(
                 self.reader.summary_page(&sensor.series, &mut sensor.rows)?,
             );
@@ -251,13 +251,14 @@ impl ReportRun {
                 row.steps.extend(accepted);
             }
             count += page.len();
-            Ok(page.into_values().flat_map(|it| it.steps).collect())
+            Ok(page)
         };
         let pages = std::iter::from_fn(|| {
             let page = next_page().map_err(|error| failure = Err(error));
             page.ok().filter(|it| !it.is_empty())
         });
-        let (name, summaries) = (sensor.series.sensor.as_str(), pages.flatten());
+        let summaries = pages.flatten().flat_map(|(_, row)| row.steps);
+        let name = sensor.series.sensor.as_str();
         let added = if name == PendingReading::unreadable_sensor() {
             device.readings.add_unreadable(
                 (&self.query, &decoders),

@@ -5,14 +5,23 @@
 //! value = a zstd frame with a SummaryRow
 //! ```
 
+use std::cell::RefCell;
+
 use roost_model::kv::{Key, Keyspace};
 use roost_model::telemetry::SummaryRow;
 use roost_model::{DeviceId, Generation, Timestamp};
+use zstd::bulk::{Compressor, Decompressor};
 
 use crate::error::PartitionError;
 
 /// More than the encoding of any row takes.
 const MAX_ROW_BYTES: usize = 32 << 10;
+
+thread_local! {
+    // Creating one of these takes longer than using it for a row.
+    static COMPRESSOR: RefCell<Compressor<'static>> = RefCell::default();
+    static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
+}
 
 /// One sensor of one generation of a device.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,11 +78,14 @@ pub(crate) fn device_prefix(id: Timestamp, device: &DeviceId) -> Key {
 }
 
 pub(crate) fn encode(row: &SummaryRow) -> Result<Vec<u8>, PartitionError> {
-    zstd::bulk::compress(&row.encode(), 1).map_err(|error| PartitionError::row("summary", error))
+    COMPRESSOR
+        .with_borrow_mut(|zstd| zstd.compress(&row.encode()))
+        .map_err(|error| PartitionError::row("summary", error))
 }
 
 pub(crate) fn decode(value: &[u8]) -> Result<SummaryRow, PartitionError> {
-    let bytes = zstd::bulk::decompress(value, MAX_ROW_BYTES)
+    let bytes = DECOMPRESSOR
+        .with_borrow_mut(|zstd| zstd.decompress(value, MAX_ROW_BYTES))
         .map_err(|error| PartitionError::row("summary", error))?;
     SummaryRow::decode(&bytes).map_err(|error| PartitionError::row("summary", error))
 }

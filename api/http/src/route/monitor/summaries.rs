@@ -20,7 +20,9 @@ pub(crate) async fn status(call: Call) -> HandlerResult {
     respond::document(&SummaryStatus {
         bytes: status.bytes,
         oldest: status.oldest.map(Timestamp::to_iso),
-        lag_seconds: status.pending_since.map_or(0, |it| now.since(it).as_secs().max(1)),
+        lag_seconds: status
+            .pending_since
+            .map_or(0, |it| now.since(it).as_secs().max(1)),
     })
 }
 

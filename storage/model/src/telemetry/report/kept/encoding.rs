@@ -26,16 +26,21 @@ const SUM_TOLERANCE: f64 = 1e-13;
 /// No stored time reaches this, which is in the year 2286.
 const END_OF_TIME: u64 = 10_000_000_000_000;
 const COLUMNS: usize = 10 + CAVEATS.len();
+/// The guess for each of the columns after these is zero.
+const PREDICTED: usize = 9;
 
 /// The first time, the duration, the count, five values, the revision, the flag and the caveats.
 type Numbers = [i64; COLUMNS];
+
+/// The lowest byte of each number in a column, then the second byte of each, and so on, without trailing zeros. The sign of a
+/// number is its lowest bit.
+type Planes = Vec<Vec<u8>>;
 
 #[derive(Encode, Decode)]
 struct Stored {
     until: BTreeMap<PartitionId, SequenceNumber>,
     decimals: Option<u8>,
-    /// Without their trailing zeros.
-    columns: [Vec<i64>; COLUMNS],
+    columns: [Planes; COLUMNS],
     steps: u8,
 }
 
@@ -66,18 +71,10 @@ impl SummaryRow {
             }
             predictor.advance(numbers);
         }
-        for column in &mut columns {
-            column.truncate(
-                column
-                    .iter()
-                    .rposition(|it| *it != 0)
-                    .map_or(0, |it| it + 1),
-            );
-        }
         let stored = Stored {
             until: self.until.clone(),
             decimals,
-            columns,
+            columns: columns.map(|it| to_planes(&it)),
             steps: self.steps.len() as u8,
         };
         codec::encode(VERSION, &stored)
@@ -88,12 +85,21 @@ impl SummaryRow {
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         let (_, stored) = codec::decode::<Stored>(VERSION, bytes)?;
         let (scale, mut predictor) = (Scale::of(stored.decimals), Predictor::default());
-        let mut steps = Vec::with_capacity(stored.steps.into());
-        for position in 0..usize::from(stored.steps) {
-            let mut numbers = Numbers::default();
-            for (index, column) in stored.columns.iter().enumerate() {
-                let difference = column.get(position).copied().unwrap_or(0);
-                numbers[index] = predictor.guess(index, &numbers).wrapping_add(difference);
+        let mut differences = vec![[0_u64; COLUMNS]; stored.steps.into()];
+        for (index, planes) in stored.columns.iter().enumerate() {
+            for (shift, plane) in (0..u64::BITS).step_by(8).zip(planes) {
+                for (step, byte) in differences.iter_mut().zip(plane) {
+                    step[index] |= u64::from(*byte) << shift;
+                }
+            }
+        }
+        let mut steps = Vec::with_capacity(differences.len());
+        for step in &differences {
+            let mut numbers = step.map(|it| (it >> 1).cast_signed() ^ -(it & 1).cast_signed());
+            for index in 0..PREDICTED {
+                numbers[index] = predictor
+                    .guess(index, &numbers)
+                    .wrapping_add(numbers[index]);
             }
             let invalid = || CodecError::Malformed("a summary is out of range".to_owned());
             steps.push(from_numbers(numbers, scale).ok_or_else(invalid)?);
@@ -155,6 +161,18 @@ impl Scale {
             && [first, last, min, max].map(error) == [0.0; 4]
             && error(sum) <= bound * SUM_TOLERANCE
     }
+}
+
+fn to_planes(column: &[i64]) -> Planes {
+    let bytes = |it: &i64| ((it << 1) ^ (it >> 63)).to_le_bytes();
+    let plane = |index: usize| {
+        let end = column.iter().rposition(|it| bytes(it)[index] != 0);
+        let used = &column[..end.map_or(0, |it| it + 1)];
+        used.iter().map(|it| bytes(it)[index]).collect()
+    };
+    let mut planes = Planes::from_iter((0..size_of::<i64>()).map(plane));
+    while planes.pop_if(|it| it.is_empty()).is_some() {}
+    planes
 }
 
 fn values(it: &Readings) -> [f64; 5] {

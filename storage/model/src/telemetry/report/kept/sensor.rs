@@ -139,9 +139,13 @@ impl KeptSensor<'_> {
         let is_cut = within != times;
         let mut is_doubtful = is_cut || summary.readings.is_some_and(|it| !it.sum.is_finite());
         self.note(Caveat::CutSummary, is_cut.into(), first);
-        for (caveat, count) in CAVEATS.into_iter().zip(summary.caveats) {
+        for (caveat, count) in CAVEATS
+            .into_iter()
+            .zip(summary.caveats)
+            .filter(|it| it.1 > 0)
+        {
             self.note(caveat, count, first);
-            is_doubtful |= count > 0 && caveat != Caveat::InvalidReading;
+            is_doubtful |= caveat != Caveat::InvalidReading;
         }
         let is_irregular = self.query.has_increase && summary.has_reset;
         self.note(Caveat::IrregularSummary, is_irregular.into(), first);
