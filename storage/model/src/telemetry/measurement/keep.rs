@@ -17,7 +17,7 @@ const STEPS: [Duration; 3] = [
 const DAY: Duration = Duration::from_hours(24);
 const MAX_DAYS: u32 = 3653;
 /// The size of a step with noisy readings. Steady ones take less.
-const BYTES_PER_STEP: f64 = 12.0;
+const BYTES_PER_STEP: f64 = 13.0;
 
 /// How a measurement is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]

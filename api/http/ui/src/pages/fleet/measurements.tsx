@@ -22,7 +22,7 @@ import { addColumn } from "./columns";
 /** A source with more sensors lists them only while it is edited. */
 const MOST_LISTED_SENSORS = 6;
 const MOST_DECIMALS = 12;
-const YEARLY_SIZES: Record<string, string | undefined> = { "1m": "6.4 MB", "5m": "1.3 MB", "1h": "0.2 MB" };
+const YEARLY_SIZES: Record<string, string | undefined> = { "1m": "6.9 MB", "5m": "1.4 MB", "1h": "0.2 MB" };
 const SOURCE_FIELDS: (Input & { name: keyof MeasurementSource })[] = [
   { name: "topic", label: "Topic" },
   { name: "path", label: "Path", hint: "In power[{sensor}], each position is a sensor." },
