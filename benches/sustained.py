@@ -159,7 +159,8 @@ def measure(hub: DevHub, options: argparse.Namespace) -> Run:
             raise SystemExit("roost-load has failed")
         if options.keep:
             print(hub.roost("measurement", "list"), file=sys.stderr)
-            print(hub.roost("report", "temperature", "--aggregate=count", "--from", time.strftime("%F", time.gmtime())), file=sys.stderr)
+            today = time.strftime("%F", time.gmtime())
+            print(hub.roost("report", "temperature", "--aggregate=count", "--from", today), file=sys.stderr)
         if not options.no_read_back:
             hub.roost("backup", "-", output=load.stdin.fileno())
             run.missing = json.loads(load.communicate()[0])["missing"]
@@ -221,7 +222,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seconds", type=int, default=1800)
     parser.add_argument("--name", default="Roost", help="of the new run, in the table and the chart")
     parser.add_argument("--first-address", default=Roost.first_address)
-    parser.add_argument("--keep", metavar="FIELD", help="keep the temperature, with a sensor for each value of this field")
+    parser.add_argument("--keep", metavar="FIELD", help="keep the temperature, with this field as its sensor")
     parser.add_argument("--no-read-back", action="store_true")
     parser.add_argument("--save", type=Path, default=DATA / "sustained.json", help="the nodes' logs go beside it")
     parser.add_argument("--runs", type=Path, nargs="+", default=[], metavar="FILE", help="saved runs to show first")
