@@ -361,7 +361,7 @@ story("a plain field's threshold offers a measurement, and a deleted one gives w
 for (const [name, steps] of Object.entries({ ...readings, ...notifications })) {
   story(name, async () => {
     for (const measurement of await hub.call("GET", "/measurements")) {
-      await hub.call("DELETE", `/measurements/${measurement.name}`);
+      await hub.call("DELETE", `/measurements/${measurement.name}?force=true`);
     }
     await steps({ hub, tab, open, sender, host: HOST });
   });

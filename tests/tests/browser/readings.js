@@ -255,8 +255,11 @@ module.exports = {
 
     await scene.open("devices/gas-meter/telemetry");
     await tab.getByRole("link", { name: "1 year" }).click();
-    await tab.getByRole("slider").press("Home");
-    await tab.getByRole("main").getByText(/^7(\.5)?\sm³/).waitFor();
+    // The chart of the latest messages stays until the year has loaded.
+    await until("the first day", async () => {
+      await tab.getByRole("slider").press("Home");
+      return tab.getByRole("main").getByText(/^7(\.5)?\sm³/).isVisible();
+    });
     await auditBothWidths(tab, "a year of a kept measurement");
 
     const consent = "Make this change, although the measurement is kept";
