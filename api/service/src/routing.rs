@@ -66,6 +66,13 @@ pub impl HubClient {
         {
             self.require_level(Level::V0_8, "readings in endpoints")?;
         }
+        if document
+            .endpoints
+            .all()
+            .any(|(_, it)| it.max_concurrency.is_some())
+        {
+            self.require_level(Level::V0_8, "maxConcurrency")?;
+        }
         if document.endpoints.all().any(|(kind, _)| kind.notifies()) {
             self.require_level(Level::V0_8, "endpoints for mail and chat")?;
         }

@@ -23,6 +23,10 @@ impl BatchBisector {
         }
     }
 
+    pub(crate) fn limit(&self) -> usize {
+        self.limit
+    }
+
     pub(crate) fn batch<'m, T>(&self, messages: &'m [T]) -> &'m [T] {
         &messages[..messages.len().min(self.limit)]
     }

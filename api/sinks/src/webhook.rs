@@ -1,10 +1,12 @@
 //! Webhooks: CloudEvents 1.0 in the structured or batched mode of its HTTP binding, signed as Standard Webhooks 1.0.
 
+mod requests;
+
 use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use reqwest::Client;
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use ring::{digest, hmac};
@@ -15,7 +17,7 @@ use roost_model::{HubName, MessageSource, SequenceNumber, Timestamp};
 use serde::{Serialize, Serializer};
 use url::Url;
 
-use crate::batching::{BatchBisector, first_of_each_sender, place_verdicts};
+use self::requests::Requests;
 use crate::dial::Dialer;
 use crate::forms::{Body, Properties, write_json};
 use crate::http::{self, Credentials};
@@ -24,8 +26,8 @@ use crate::tls::Tls;
 use crate::transport::Transport;
 
 const MAX_BATCH_SIZE: u32 = 5000;
-/// Maximum number of concurrent requests per route worker when events are not batched.
-const CONCURRENCY: usize = 8;
+/// The default and the highest limit of a route worker's concurrent requests.
+const MAX_CONCURRENCY: u32 = 128;
 /// Maps routing property names to their Event Grid names. Source: IoT Hub developer guide, "Create and read IoT Hub
 /// messages", system property names by endpoint.
 const EVENT_GRID_NAMES: [(&str, &str); 10] = [
@@ -52,13 +54,18 @@ pub(crate) struct Settings {
     key: Option<Box<hmac::Key>>,
     /// Maximum number of events per request. `None` disables batching.
     batch_size: Option<u32>,
+    concurrency: u32,
 }
 
 struct Webhook {
     settings: Settings,
     hub: HubName,
     client: Client,
-    bisector: Option<BatchBisector>,
+}
+
+struct WebhookSink {
+    webhook: Webhook,
+    requests: Requests,
 }
 
 /// Serializes system properties under both their routing names and their Event Grid names.
@@ -100,12 +107,13 @@ impl Serialize for SystemProperties<'_> {
 
 impl Settings {
     pub(crate) fn parse(endpoint: &Endpoint) -> Result<Self, InvalidSetting> {
-        let batch_size = endpoint.max_batch_size;
-        if batch_size.is_some_and(|size| !(1..=MAX_BATCH_SIZE).contains(&size)) {
-            return Err(invalid(
-                "maxBatchSize",
-                format!("must be 1 to {MAX_BATCH_SIZE}"),
-            ));
+        for (name, value, max) in [
+            ("maxBatchSize", endpoint.max_batch_size, MAX_BATCH_SIZE),
+            ("maxConcurrency", endpoint.max_concurrency, MAX_CONCURRENCY),
+        ] {
+            if value.is_some_and(|it| !(1..=max).contains(&it)) {
+                return Err(invalid(name, format!("must be 1 to {max}")));
+            }
         }
         Ok(Self {
             url: first_url(endpoint)?,
@@ -113,7 +121,8 @@ impl Settings {
             credentials: Credentials::parse(endpoint)?,
             headers: http::headers(endpoint)?,
             key: signing_key(endpoint)?.map(Box::new),
-            batch_size: batch_size.filter(|size| *size > 1),
+            batch_size: endpoint.max_batch_size.filter(|size| *size > 1),
+            concurrency: endpoint.max_concurrency.unwrap_or(MAX_CONCURRENCY),
         })
     }
 
@@ -126,13 +135,16 @@ impl Settings {
         to: &Destination,
         dialer: &Dialer,
     ) -> Result<Box<dyn Sink>, SinkError> {
-        Ok(Box::new(Webhook {
-            hub: to.hub.clone(),
-            client: http::client(&self.url, &self.tls, dialer)?,
-            bisector: self
-                .batch_size
-                .map(|size| BatchBisector::new(size as usize)),
-            settings: self,
+        Ok(Box::new(WebhookSink {
+            requests: Requests::new(
+                self.batch_size.unwrap_or(1) as usize,
+                self.concurrency as usize,
+            ),
+            webhook: Webhook {
+                hub: to.hub.clone(),
+                client: http::client(&self.url, &self.tls, dialer)?,
+                settings: self,
+            },
         }))
     }
 }
@@ -193,14 +205,14 @@ impl Webhook {
     /// Posts `messages`, which must not be empty.
     fn post(
         &self,
-        messages: &[RoutedMessage],
+        messages: &[&RoutedMessage],
         now: Timestamp,
     ) -> impl Future<Output = Verdict> + use<> {
         let events: Vec<_> = messages.iter().map(|message| self.event(message)).collect();
         // The specification reserves the dot as the separator in signed content.
         let mut body = Vec::new();
-        let mut id = global_id(&self.hub, &messages[0]).replace('.', "_");
-        let content_type = if self.bisector.is_some() {
+        let mut id = global_id(&self.hub, messages[0]).replace('.', "_");
+        let content_type = if self.settings.batch_size.is_some() {
             write_json(&mut body, &events);
             id += &batch_suffix(&Vec::from_iter(
                 messages.iter().map(|message| message.sequence),
@@ -235,30 +247,18 @@ impl Webhook {
     }
 }
 
-impl Sink for Webhook {
+impl Sink for WebhookSink {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
         now: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, SinkError>> {
+        let Self { webhook, requests } = self;
+        let webhook = &*webhook;
         Box::pin(async move {
-            let Some(batch) = self
-                .bisector
-                .as_ref()
-                .map(|bisector| bisector.batch(messages))
-            else {
-                let indices = first_of_each_sender(messages, CONCURRENCY);
-                let requests = indices
-                    .iter()
-                    .map(|index| self.post(&messages[*index..=*index], now));
-                return Ok(place_verdicts(&indices, join_all(requests).await));
-            };
-            let verdict = self.post(batch, now).await;
-            let settled = self
-                .bisector
-                .as_mut()
-                .map(|bisector| bisector.record_verdict(batch.len(), verdict));
-            Ok(settled.unwrap_or_default())
+            Ok(requests
+                .send(messages, |batch| webhook.post(batch, now))
+                .await)
         })
     }
 }

@@ -167,6 +167,9 @@ endpoint! {
         after "after": String,
         /// The interval between reminders.
         repeat "repeat": String,
+        /// The maximum number of each partition's concurrent requests to a webhook.
+        #[serde(deserialize_with = "whole_number")]
+        max_concurrency "maxConcurrency": u32,
     }
 }
 

@@ -102,6 +102,9 @@ pub(super) struct SettingArgs {
     /// The maximum number of events in one webhook request [default: 1]
     #[arg(long, value_name = "COUNT", help_heading = "Sending")]
     max_batch_size: Option<u32>,
+    /// The maximum number of each partition's concurrent webhook requests, 1 to 128 [default: 128]
+    #[arg(long, value_name = "COUNT", help_heading = "Sending")]
+    max_concurrency: Option<u32>,
     /// Larger messages are dead-lettered
     #[arg(long, value_name = "BYTES", help_heading = "Sending")]
     max_message_size: Option<u32>,
@@ -203,6 +206,7 @@ impl SettingArgs {
                 json!(self.chunk_size.map(|size| u64::from(size) << 20)),
             ),
             ("maxBatchSize", json!(self.max_batch_size)),
+            ("maxConcurrency", json!(self.max_concurrency)),
             ("maxMessageSizeInBytes", json!(self.max_message_size)),
             ("startAt", json!(start_at.transpose()?)),
         ];

@@ -54,6 +54,7 @@ const WEBHOOK_FIELDS: Names = &[
     "headers",
     "signingKey",
     "maxBatchSize",
+    "maxConcurrency",
 ];
 const OBJECT_FIELDS: Names = &[
     "serviceUrl",

@@ -99,6 +99,7 @@ export const KINDS: Record<string, Kind> = {
       ...LOGIN.map((setting) => ({ ...setting, advanced: true })),
       HEADERS,
       advanced("maxBatchSize", "Events per request", { type: "number", placeholder: "1" }),
+      advanced("maxConcurrency", "Concurrent requests per partition", { type: "number", placeholder: "128" }),
     ],
   },
   mail: {
