@@ -53,6 +53,8 @@ pub(crate) struct Context<'a> {
     pub(crate) hub: Option<HubEvents>,
     pub(crate) row: PartitionRow,
     pub(crate) site: SiteMode,
+    /// Whether [`Context::start_recording_handovers`] is known to have nothing to do.
+    pub(crate) has_handovers_since: bool,
     pub(crate) tx: Transaction<'a>,
     pub(crate) sessions: &'a RwLock<Sessions>,
     open_window: &'a RwLock<OpenWindow>,
@@ -95,6 +97,7 @@ impl<'a> Context<'a> {
             hub: None,
             row,
             site,
+            has_handovers_since: false,
             tx: Transaction::new(rows),
             sessions: &shared.sessions,
             open_window: &shared.open_window,

@@ -46,6 +46,8 @@ pub struct Partition {
     rows: Rows,
     row: PartitionRow,
     site: SiteMode,
+    /// Saves each entry a lookup; see [`crate::context::Context::start_recording_handovers`].
+    has_handovers_since: bool,
     applied: Applied,
     catalog: Arc<Catalog>,
     shared: Arc<Shared>,
@@ -115,6 +117,7 @@ impl Partition {
             rows,
             row: loaded.row,
             site: loaded.site,
+            has_handovers_since: false,
             applied: loaded.applied,
             catalog: loaded.catalog,
             shared: Shared::new(

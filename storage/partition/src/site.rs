@@ -46,11 +46,14 @@ pub(crate) fn apply_entry(
         is_admitted,
         context,
         |operation, context| match operation {
-            Operation::ChangeSite(change) => Ok(if entry.apply(&change, context)? {
-                Ok(Output::ChangeSite(()))
-            } else {
-                Err(OperationError::WrongSiteMode)
-            }),
+            Operation::ChangeSite(change) => {
+                let is_applied = entry.apply(&change, context)?;
+                // The rows may now be those of another site.
+                context.has_handovers_since = false;
+                Ok(is_applied
+                    .then_some(Output::ChangeSite(()))
+                    .ok_or(OperationError::WrongSiteMode))
+            }
             _ if entry.admits(&operation, &context.site) => operation.apply(context),
             _ => Ok(Err(OperationError::Skipped)),
         },

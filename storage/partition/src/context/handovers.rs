@@ -59,8 +59,12 @@ impl Context<'_> {
 
     /// Stores [since when](entry::handovers_since_key) the partition records handovers, unless it has done so.
     pub(crate) fn start_recording_handovers(&mut self) -> Result<(), PartitionError> {
+        if self.has_handovers_since || !self.rules.records_handovers {
+            return Ok(());
+        }
+        self.has_handovers_since = true;
         let key = entry::handovers_since_key();
-        if self.rules.records_handovers && self.entry::<Timestamp>(&key)?.is_none() {
+        if self.entry::<Timestamp>(&key)?.is_none() {
             let has_had_devices = self.row.last_generation != Generation(0);
             let since = has_had_devices.then(|| self.at.max(self.row.last_enqueued_at));
             self.put_entry(&key, &since.unwrap_or(Timestamp::NEVER));

@@ -57,6 +57,7 @@ impl Partition {
         self.rows = rows;
         staging.events = None;
         self.row = loaded.row;
+        self.has_handovers_since = false;
         self.site = loaded.site;
         self.applied = loaded.applied;
         self.catalog = loaded.catalog;

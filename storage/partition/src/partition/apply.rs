@@ -111,6 +111,7 @@ impl Partition {
             Arc::clone(&self.catalog),
             self.settings.cadence,
         );
+        context.has_handovers_since = self.has_handovers_since;
         let mut last_membership = None;
         let mut results = Vec::with_capacity(entries.len());
         for (position, payload) in entries {
@@ -139,6 +140,7 @@ impl Partition {
                 break;
             }
         }
+        self.has_handovers_since = context.has_handovers_since;
         if let Some(membership) = &last_membership {
             let value = membership::encode(membership);
             context
