@@ -3,10 +3,10 @@
 use std::io;
 
 use bytes::Bytes;
-use zstd::bulk::Compressor;
-use zstd::zstd_safe::{CParameter, get_frame_content_size};
+use zstd::zstd_safe::get_frame_content_size;
 
 use crate::page;
+use crate::zstd_contexts::{self, Checksum};
 
 /// zstd's fastest regular level.
 const LEVEL: i32 = 1;
@@ -31,9 +31,7 @@ pub(crate) fn level_for(bytes: &[u8]) -> i32 {
 }
 
 pub(crate) fn compress_at(level: i32, bytes: &[u8]) -> io::Result<Bytes> {
-    let mut compressor = Compressor::new(level)?;
-    compressor.set_parameter(CParameter::ChecksumFlag(true))?;
-    Ok(compressor.compress(bytes)?.into())
+    Ok(zstd_contexts::compress(bytes, level, Checksum::With)?.into())
 }
 
 /// Reverses [`compress`].
@@ -41,7 +39,7 @@ pub(crate) fn compress_at(level: i32, bytes: &[u8]) -> io::Result<Bytes> {
 /// # Errors
 /// Fails if the frame is damaged, or holds more than 64 MiB.
 pub fn decompress(frame: &[u8]) -> io::Result<Bytes> {
-    Ok(zstd::bulk::decompress(frame, content_size(frame)?)?.into())
+    Ok(zstd_contexts::decompress(frame, content_size(frame)?)?.into())
 }
 
 /// Returns the uncompressed size that a frame's header states.

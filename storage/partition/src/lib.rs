@@ -86,6 +86,7 @@ mod table;
 mod transaction;
 mod value_monitor;
 mod will;
+mod zstd_contexts;
 
 #[cfg(test)]
 mod tests;

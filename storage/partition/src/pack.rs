@@ -20,11 +20,11 @@ use std::sync::Arc;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use roost_engine::EngineError;
 use roost_model::{BatchError, BatchHeader, StoredBatch};
-use zstd::bulk::Decompressor;
 use zstd::zstd_safe::get_frame_content_size;
 
 use crate::digest::Digest;
 use crate::error::PartitionError;
+use crate::zstd_contexts::{self, Checksum};
 
 const VERSION: u8 = 2;
 const FRAME_OFFSET: usize = BatchHeader::LEN + size_of::<u64>();
@@ -40,7 +40,6 @@ pub(crate) type Batches = Arc<Vec<StoredBatch>>;
 thread_local! {
     /// The pack that this thread has opened last. Reads by device or topic often ask for its batches one at a time.
     static LAST_OPENED: RefCell<(Vec<u8>, Batches)> = RefCell::default();
-    static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
 }
 
 pub(crate) fn is_pack(value: &[u8]) -> bool {
@@ -64,7 +63,8 @@ fn encode_with_level(batches: &[StoredBatch], level: i32) -> Result<Bytes, Parti
         batch.header.encode(&mut content);
         content.put_slice(&batch.records);
     }
-    let frame = zstd::bulk::compress(&content, level).map_err(EngineError::from)?;
+    let frame =
+        zstd_contexts::compress(&content, level, Checksum::Without).map_err(EngineError::from)?;
     let mut value = BytesMut::with_capacity(FRAME_OFFSET + frame.len() + size_of::<u64>());
     header_of(batches).ok_or_else(malformed)?.encode(&mut value);
     value.put_u64_le(Digest::of(&content));
@@ -144,7 +144,7 @@ pub(crate) fn open(value: Bytes) -> Result<Batches, PartitionError> {
 }
 
 fn decode(value: &[u8], frame: &[u8]) -> Option<Vec<StoredBatch>> {
-    let content = DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress(frame, unpacked_len(value)));
+    let content = zstd_contexts::decompress(frame, unpacked_len(value));
     let mut content = Bytes::from(content.ok()?);
     if Digest::of(&content).to_le_bytes() != value[BatchHeader::LEN..FRAME_OFFSET] {
         return None;

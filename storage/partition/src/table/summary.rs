@@ -5,23 +5,15 @@
 //! value = a zstd frame with a SummaryRow
 //! ```
 
-use std::cell::RefCell;
-
 use roost_model::kv::{Key, Keyspace};
 use roost_model::telemetry::SummaryRow;
 use roost_model::{DeviceId, Generation, Timestamp};
-use zstd::bulk::{Compressor, Decompressor};
 
 use crate::error::PartitionError;
+use crate::zstd_contexts::{self, Checksum};
 
 /// More than the encoding of any row takes.
 const MAX_ROW_BYTES: usize = 32 << 10;
-
-thread_local! {
-    // Creating one of these takes longer than using it for a row.
-    static COMPRESSOR: RefCell<Compressor<'static>> = RefCell::default();
-    static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
-}
 
 /// One sensor of one generation of a device.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,14 +70,16 @@ pub(crate) fn device_prefix(id: Timestamp, device: &DeviceId) -> Key {
 }
 
 pub(crate) fn encode(row: &SummaryRow) -> Result<Vec<u8>, PartitionError> {
-    COMPRESSOR
-        .with_borrow_mut(|zstd| zstd.compress(&row.encode()))
-        .map_err(|error| PartitionError::row("summary", error))
+    zstd_contexts::compress(
+        &row.encode(),
+        zstd::DEFAULT_COMPRESSION_LEVEL,
+        Checksum::Without,
+    )
+    .map_err(|error| PartitionError::row("summary", error))
 }
 
 pub(crate) fn decode(value: &[u8]) -> Result<SummaryRow, PartitionError> {
-    let bytes = DECOMPRESSOR
-        .with_borrow_mut(|zstd| zstd.decompress(value, MAX_ROW_BYTES))
+    let bytes = zstd_contexts::decompress(value, MAX_ROW_BYTES)
         .map_err(|error| PartitionError::row("summary", error))?;
     SummaryRow::decode(&bytes).map_err(|error| PartitionError::row("summary", error))
 }
