@@ -193,11 +193,12 @@ impl<S: Source> Merge<S> {
         loop {
             sleep_until(self.next_scan).await;
             self.updates.mark_unchanged();
-            let has_advanced = self.fill().await;
+            let mut has_advanced = self.fill().await;
             while entries.len() < max
                 && bytes < MAX_BATCH_BYTES
                 && let Some(entry) = self.pop_in_order()
             {
+                has_advanced = true;
                 bytes += entry.bytes;
                 entries.push((entry, self.cursor()));
             }

@@ -146,6 +146,17 @@ async fn a_backlog_is_ordered_by_time_and_resumes_after_any_entry() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_backlog_is_read_without_a_pause() {
+    let (a, b) = (Log::new("a", even(0..20_000)), Log::new("b", 0..20_000));
+    let mut merge = reader(&tails(), &[&a, &b], Start::Earliest, 0).await;
+    let started = Instant::now();
+    for _ in 0..50 {
+        assert_eq!(merge.next(350, Duration::ZERO).await.entries.len(), 350);
+    }
+    assert_eq!(started.elapsed(), Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_search_that_ends_early_counts_the_rest_as_skipped() {
     for (seconds, skipped) in [(0, 0), (3, 80), (60, 100)] {
         let mut log = Log::new("a", 0..100);
