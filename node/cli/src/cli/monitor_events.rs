@@ -283,31 +283,37 @@ impl MonitorEventsArgs {
         let renderer = Renderer::new(Paint::stdout(), self.verbose).with_date(self.is_range());
         let last = self.last.filter(|_| !self.follow).map(u64::from);
         let limit = self.count.into_iter().chain(last).min();
-        let mut printed = 0;
-        while let Some(event) = events.recv().await {
-            if !self.matches_filters(&event) {
-                continue;
+        let mut left = limit.map_or(usize::MAX, |it| it as usize);
+        let is_json = self.json;
+        while left > 0 {
+            let mut batch = Vec::new();
+            if events.recv_many(&mut batch, QUEUE_CAPACITY).await == 0 {
+                break;
             }
-            let text = if self.json {
-                format!("{}\n", json(&event)?)
-            } else {
-                renderer.render(&event)
-            };
-            out!("{text}");
-            printed += 1;
-            if limit.is_some_and(|count| printed >= count) {
-                return Ok(());
-            }
+            batch.retain(|event| self.matches_filters(event));
+            batch.truncate(left);
+            left -= batch.len();
+            // The readers go on while another thread formats and writes.
+            let printing = tokio::task::spawn_blocking(move || {
+                let texts = batch.iter().map(|event| match is_json {
+                    true => Ok(json(event)? + "\n"),
+                    false => Ok(renderer.render(event)),
+                });
+                texts
+                    .collect::<serde_json::Result<String>>()
+                    .map(|text| out!("{text}"))
+            });
+            printing.await??;
         }
         Ok(())
     }
 
     fn matches_filters(&self, event: &Value) -> bool {
-        let device = render::device_of(event);
-        let source = render::source_of(event);
+        let is_device = |id: &DeviceId| id.as_str() == render::device_of(event);
+        let is_source = |kind: &EventKind| kind.name() == render::source_of(event);
         let contains = |text: &String| render::searchable(event).contains(&text.to_lowercase());
-        (self.device.is_empty() || self.device.iter().any(|filter| filter.as_str() == device))
-            && (self.source.is_empty() || self.source.iter().any(|filter| filter.name() == source))
+        (self.device.is_empty() || self.device.iter().any(is_device))
+            && (self.source.is_empty() || self.source.iter().any(is_source))
             && self.text.as_ref().is_none_or(contains)
     }
 }

@@ -10,6 +10,7 @@ use roost::files;
 use roost::output::{json, lines, out, outln};
 use roost_http::AmbiguousQuery;
 use roost_model::query::{Query, QueryText};
+use serde_json::value::RawValue;
 
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
@@ -64,26 +65,29 @@ impl QueryArgs {
         AmbiguousQuery::check(QueryText::Query(&text))?;
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let limit = self.max as usize;
-        let mut results = Vec::new();
+        let (mut results, mut count) = (Vec::new(), 0);
         let mut continuation = None;
         loop {
-            let page_size = (limit - results.len()).min(PAGE_ROWS);
+            let page_size = (limit - count).min(PAGE_ROWS);
             let page = client
-                .query(&text, page_size, continuation.as_deref())
+                .query::<Box<RawValue>>(&text, page_size, continuation.as_deref())
                 .await?;
             if self.explain
                 && let Some(plan) = page.plan
             {
                 eprintln!("{}", lines(&plan));
             }
+            count += page.rows.len();
             if self.json {
-                for row in &page.rows {
-                    outln!("{}", json(row)?);
+                let rows = page.rows.iter().map(|row| Ok(json(row)? + "\n"));
+                out!("{}", rows.collect::<serde_json::Result<String>>()?);
+            } else {
+                for row in page.rows {
+                    results.push(serde_json::from_str(row.get())?);
                 }
             }
-            results.extend(page.rows);
             continuation = page.continuation;
-            if continuation.is_none() || results.len() >= limit {
+            if continuation.is_none() || count >= limit {
                 break;
             }
         }

@@ -49,6 +49,9 @@ pub fn lines(text: &str) -> Cow<'_, str> {
 /// The document cannot be serialized.
 pub fn json(document: &impl Serialize) -> serde_json::Result<String> {
     let text = serde_json::to_string(document)?;
+    if is_printable_ascii(&text) {
+        return Ok(text);
+    }
     // Raw JSON values may have line breaks between their fields.
     Ok(escape_json(&text).replace(['\n', '\r', '\t'], " "))
 }
@@ -77,7 +80,7 @@ fn escape(
     is_escaped: impl Fn(char) -> bool,
     escaped: impl Fn(char) -> String,
 ) -> Cow<'_, str> {
-    if !text.contains(&is_escaped) {
+    if is_printable_ascii(text) || !text.contains(&is_escaped) {
         return Cow::Borrowed(text);
     }
     let mut output = String::with_capacity(text.len() + 16);
@@ -89,6 +92,20 @@ fn escape(
         }
     }
     Cow::Owned(output)
+}
+
+/// Checks eight bytes at a time, because nearly all output is such text.
+fn is_printable_ascii(text: &str) -> bool {
+    const EACH: u64 = u64::from_ne_bytes([1; 8]);
+    let (words, rest) = text.as_bytes().as_chunks();
+    for word in words {
+        let word = u64::from_ne_bytes(*word);
+        // The top bit is then set in a byte below the space, in DEL, and outside ASCII.
+        if (word.wrapping_sub(0x20 * EACH) | word.wrapping_add(EACH) | word) & (0x80 * EACH) != 0 {
+            return false;
+        }
+    }
+    rest.iter().all(|byte| matches!(byte, b' '..=b'~'))
 }
 
 /// A writer that escapes newline-delimited JSON, since it may be read on a terminal.
@@ -152,6 +169,21 @@ mod tests {
         assert_eq!(lines(CONTROLS), output);
         assert_eq!(one_line("a\n\tb\r"), r"a\n\tb\r");
         assert_eq!(lines("a\n\tb\r"), "a\n\tb\\r");
+    }
+
+    #[test]
+    fn each_character_is_classified_at_each_position() {
+        for character in '\0'..'\u{100}' {
+            for position in 0..20 {
+                let mut text = " ~".repeat(10);
+                text.insert(position, character);
+                assert_eq!(
+                    is_printable_ascii(&text),
+                    matches!(character, ' '..='~'),
+                    "{text:?}"
+                );
+            }
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use roost_harness::roost_binary;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use super::{assert_refused, roost};
+use super::{assert_refused, roost, run};
 use crate::fixture::{POLICIES, file, owner};
 
 async fn piped(line: &str) -> String {
@@ -115,6 +115,20 @@ async fn a_terminal_shows_the_whole_identity_and_keys_only_on_request() {
             .contains("1 message for")
     );
     piped("device delete cli-shown-child cli-shown").await;
+}
+
+#[tokio::test]
+async fn a_deletion_names_an_unknown_device_and_deletes_the_others() {
+    piped("device create cli-gone").await;
+    let output = run(&["device", "delete", "cli-never", "cli-gone"], b"").await;
+    assert!(!output.status.success());
+    assert_eq!(output.stdout, b"deleted cli-gone\n");
+    assert!(
+        output
+            .stderr
+            .starts_with(b"error: cannot delete cli-never: ")
+    );
+    refused("device delete cli-gone", "cannot delete cli-gone").await;
 }
 
 #[tokio::test]

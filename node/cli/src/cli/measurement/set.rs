@@ -88,13 +88,20 @@ impl SetArgs {
                 .filter(|(_, value)| !value.is_null())
                 .map(|(name, value)| (name.to_owned(), value)),
         );
+        let mut found = None;
         if self.file.is_none() && etag.is_none() && !self.source.locates_value() {
-            self.find_sources(&client, &mut definition).await?;
+            found = Some(self.find_sources(&client, &mut definition).await?);
         } else if let Value::Array(sources) = definition.entry("sources").or_insert(json!([])) {
             self.source.apply(sources)?;
         }
+        let preview = async {
+            match found {
+                Some(found) => Ok(found),
+                None => self.preview(&client, &definition).await,
+            }
+        };
         if self.dry_run {
-            return self.print_preview(&definition, &self.preview(&client, &definition).await?);
+            return self.print_preview(&definition, &preview.await?);
         }
         let flags = [("force", self.force), ("relabel", self.relabel)].into_iter();
         let query =
@@ -114,19 +121,20 @@ impl SetArgs {
             .unwrap_or_default();
         outln!("{} {}{kept}", Paint::stdout().good("saved"), self.name);
         // A preview needs more rights than saving.
-        match self.preview(&client, &definition).await {
+        match preview.await {
             Ok(found) => self.print_preview(&definition, &found)?,
             Err(error) => input::warn(&format!("there is no preview: {error}")),
         }
         Ok(())
     }
 
-    /// Makes a source of each field with the measurement's name. Fails if there is none, or if their readings are in doubt.
+    /// Makes a source of each field with the measurement's name, and returns their preview. Fails if there is none, or if their
+    /// readings are in doubt.
     async fn find_sources(
         &self,
         client: &ServiceClient,
         definition: &mut Map<String, Value>,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Received<MeasurementPreview>> {
         let mut found = self.preview(client, definition).await?;
         let exact = found.proposals.iter().filter(|it| it.exact);
         let sources = exact.flat_map(|it| self.source.complete(json!(it.source)));
@@ -163,10 +171,10 @@ impl SetArgs {
                 self.name
             )
         } else {
-            return Ok(());
+            return Ok(found);
         };
         if self.dry_run {
-            return Ok(());
+            return Ok(found);
         }
         self.print_preview(definition, &found)?;
         bail!(failure)

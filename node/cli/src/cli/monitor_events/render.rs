@@ -13,7 +13,7 @@ use crate::style;
 const IN_HEADLINE: [&str; 2] = ["iothub-connection-device-id", "iothub-connection-module-id"];
 
 /// Writes events as text, coloured or not.
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct Renderer {
     paint: Paint,
     verbose: bool,

@@ -1,15 +1,16 @@
 //! Runs twin queries, one page at a time.
 
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde::de::DeserializeOwned;
+use serde_json::json;
 
 use super::{REQUEST_TIMEOUT, ServiceClient};
 use crate::service::ServiceError;
 
 /// One page of rows.
 #[derive(Debug)]
-pub(crate) struct QueryPage {
-    pub(crate) rows: Vec<Value>,
+pub(crate) struct QueryPage<R> {
+    pub(crate) rows: Vec<R>,
     /// The continuation token of the next page.
     pub(crate) continuation: Option<String>,
     /// The query plan that the hub reports.
@@ -21,12 +22,12 @@ impl ServiceClient {
     ///
     /// # Errors
     /// The hub is unreachable or rejects the request.
-    pub(crate) async fn query(
+    pub(crate) async fn query<R: DeserializeOwned>(
         &self,
         query: &str,
         limit: usize,
         continuation: Option<&str>,
-    ) -> Result<QueryPage, ServiceError> {
+    ) -> Result<QueryPage<R>, ServiceError> {
         let mut request = self
             .request(Method::POST, &["devices", "query"], &[])
             .header("x-ms-max-item-count", limit)
