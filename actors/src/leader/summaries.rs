@@ -46,14 +46,7 @@ pub(super) async fn summarize_readings(leadership: Leadership) {
 
 /// Returns once no measurement is kept.
 async fn follow_stream(leadership: &Leadership) -> Result<(), Refused> {
-    let has_kept = || {
-        leadership
-            .context
-            .definitions()
-            .measurements
-            .values()
-            .any(|it| !it.keep.is_empty())
-    };
+    let has_kept = || leadership.context.definitions().kept().next().is_some();
     if has_kept() {
         leadership.barrier().await?;
         let lag = SummaryLag::new(&leadership.context.hub, leadership.partition());
@@ -101,13 +94,7 @@ impl Leadership {
     /// Returns the first event that a kept measurement has yet to read.
     pub(super) fn first_unsummarized(&self) -> Result<SequenceNumber, PartitionError> {
         let mut first = self.reader().bounds().next;
-        for keep in self
-            .context
-            .definitions()
-            .measurements
-            .values()
-            .filter_map(|it| it.keep.get())
-        {
+        for (.., keep) in self.context.definitions().kept() {
             let progress = self.reader().stored_progress(keep.id)?;
             first = first.min(progress.map_or(SequenceNumber::FIRST, |it| it.next));
         }
@@ -186,12 +173,10 @@ async fn load_progress(leadership: &Leadership) -> Result<(Kept, bool), Refused>
     let gaps = leadership.read(Reader::gaps_from_start).await?;
     let gaps = leadership.context.with_initial_gap(gaps);
     let found = leadership.read(move |reader| {
-        let all = definitions.measurements.iter();
-        let kept = all.filter_map(|(name, it)| Some((name, it, *it.keep.get()?)));
-        let found = kept.map(|(name, measurement, keep)| {
+        let found = definitions.kept().map(|(name, measurement, keep)| {
             let stored = reader.stored_progress(keep.id)?;
             let current = reader.summary_progress((measurement, keep), &gaps)?;
-            Ok((name.clone(), measurement.clone(), stored, current))
+            Ok((name.to_owned(), measurement.clone(), stored, current))
         });
         found.collect::<Result<Vec<_>, _>>()
     });

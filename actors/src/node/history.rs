@@ -84,13 +84,14 @@ fn scan(
     let mut collector = *request.collector;
     let (mut page_bytes, decoders) = (0, &definitions.decoders);
     let (query, budget) = (&request.query, &request.budget);
+    let handover = query.handover.get().copied().unwrap_or_default();
     let max_misses = (budget.max_bytes_per_query.bytes() / MISS_BYTES).max(MIN_MISSES);
     let summary =
         reader.scan_events_within(query, budget, max_misses, |sequence, time, record| {
-            let is_former = |it| definitions.has_reading_before(it, &record, time);
             match &mut collector {
+                _ if record.predates(handover, time) => ControlFlow::Continue(()),
                 Collector::Readings(readings) => readings.add(time, &record, decoders),
-                _ if query.handover.get().copied().is_some_and(is_former) => {
+                _ if definitions.has_reading_before(handover, &record, time) => {
                     ControlFlow::Continue(())
                 }
                 Collector::Latest(latest) => latest.add(time, &record, decoders),

@@ -207,12 +207,12 @@ pub impl HubClient {
         self.require_level(Level::V0_8, "decoders")?;
         let (stored, _) = self.document::<AlarmRules>("")?.unzip();
         let stored = stored.unwrap_or_default();
-        let is_guarded = !consent.force
+        let needs_preview = !consent.force
             && body_readers(&stored, &self.routing().document).is_some()
             || stored.kept().next().is_some();
         // A new decoder can take messages from another one, or from their content type.
         let takes_over = match decoder {
-            Some(new) if is_guarded && !stored.decoders.contains_key(name) => {
+            Some(new) if needs_preview && !stored.decoders.contains_key(name) => {
                 self.preview_decoder(new).await?.changed > 0
             }
             _ => false,

@@ -228,7 +228,8 @@ impl FleetTable {
     ) -> SortedPage<SensorRow> {
         let measurements = &columns[query.fields.len()..];
         let is_current = |member: &Member, cell: &Cell| {
-            member.shows(cell.generation, cell.arrived_at) && cell.time >= member.visible_since
+            member.shows(cell.generation, cell.arrived_at)
+                && cell.time.min(cell.created_at) >= member.visible_since
         };
         let cell = |member: &Member, sensor: &str, index: usize| {
             let (row, column) = (values.row(&member.id)?, *columns.get(index)?);
@@ -283,8 +284,9 @@ impl FleetTable {
         }
         page.map(|(member, sensor, alarms)| {
             let cached = values.row(&member.id);
-            let values = (0..columns.len())
-                .map(|index| Some(cached?.to_value(cell(member, sensor, index)?)));
+            let values = (0..columns.len()).map(|index| {
+                Some(cached?.to_value(cell(member, sensor, index)?, member.visible_since))
+            });
             let row = FleetRow {
                 device: member.id.clone(),
                 last_message_at: last_message_at(member),

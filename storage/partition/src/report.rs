@@ -29,8 +29,6 @@ use crate::table::identity::{self, Creation};
 
 /// The maximum number of readings that are held in memory.
 const MAX_READINGS: usize = 5_000_000;
-/// The size of the events that one step reads.
-const STEP_BYTES: usize = 1 << 20;
 /// The number of sensors that one step summarizes, or of silent devices that it looks up.
 const STEP_SENSORS: usize = 16;
 /// The number of devices that one step checks for silence.
@@ -101,11 +99,13 @@ impl ReportRun {
         let condition = query.compile().map_err(ReportError::Refused)?;
         let mut arrivals = query.arrivals();
         let is_limited = !query.customers.is_empty();
+        let mut has_handover = false;
         if let Some(customers) = query.customers.get() {
-            query.devices = reader
-                .own_devices(customers, &query.devices)?
-                .into_keys()
-                .collect();
+            let own = reader.own_devices(customers, &query.devices)?;
+            has_handover = own
+                .values()
+                .any(|it| !it.since.is_never() && it.since >= arrivals.start);
+            query.devices = own.into_keys().collect();
             if query.devices.is_empty() {
                 arrivals.start = arrivals.end;
             }
@@ -121,8 +121,8 @@ impl ReportRun {
             .get()
             .copied()
             .filter(|it| match query.fit(it, now) {
-                Fit::Exact => true,
-                Fit::Partial => !has_all_events,
+                Fit::Exact if !has_handover => true,
+                Fit::Exact | Fit::Partial => !has_all_events,
                 Fit::None => false,
             });
         if let Some(keep) = keep
@@ -226,7 +226,7 @@ impl ReportRun {
 
     fn add(
         &mut self,
-        (partition, sequence): (PartitionId, SequenceNumber),
+        position: (PartitionId, SequenceNumber),
         at: Timestamp,
         record: &Record,
     ) -> Result<(), ReportError> {
@@ -255,12 +255,7 @@ impl ReportRun {
         let found = message.measure(&self.query.measurement);
         match sender {
             _ if is_own && let Some(kept) = &mut self.kept => {
-                let origin = EventOrigin {
-                    partition,
-                    sequence,
-                    generation: record.generation(),
-                    arrived_at: at,
-                };
+                let origin = EventOrigin::new(position, at, record);
                 let pending = kept
                     .pending
                     .entry(identity::parse_key(key)?.device)
@@ -421,7 +416,7 @@ impl ReportRun {
                 range.end,
             );
             (query.sequences, query.newest_first) = (range, false);
-            let max_bytes_per_query = ByteSize::new(STEP_BYTES as u64);
+            let max_bytes_per_query = ByteSize::new(Reader::STEP_BYTES as u64);
             let budget = HistorySettings {
                 max_bytes_per_query,
                 ..HistorySettings::default()

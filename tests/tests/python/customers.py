@@ -11,6 +11,7 @@ import sys
 import time
 import unittest
 import uuid
+from datetime import UTC, datetime
 from pathlib import Path
 
 import requests
@@ -307,6 +308,37 @@ class Customers(unittest.TestCase):
         self.await_alarms("late", 4)
         self.assertNotIn("7654", str(self.alarms("late") + self.alarms("late", "/alarms/history")))
         self.assertEqual(borrower.call("GET", "/devices/late/telemetry/latest")["fields"]["t"]["value"], 61)
+
+    def test_a_handover_hides_the_messages_that_were_created_before_it(self):
+        def send(header, created, **body):
+            created = datetime.fromtimestamp(created, UTC).isoformat()
+            self.hub.call("POST", "/devices/stamped/messages/events", body, **{header: created})
+
+        self.hub.call("PUT", "/devices/stamped", {})
+        self.tag("stamped", customer="tenant")
+        self.cluster.run("measurement", "set", "w", "--path", "w", "--keep", "30d")
+        self.addCleanup(self.cluster.run, "measurement", "delete", "w", "--force")
+        self.tag("stamped", customer="successor")
+        successor = self.caller("successor")
+        for header in ("iothub-creation-time-utc", "iothub-app-iothub-creation-time-utc"):
+            send(header, time.time() - 60, t=7654.5, w=7654.5, secret=7654.5)
+        self.assertNotIn("7654", str(self.responses(successor, READS, "stamped")))
+        table = "/fleet/values?field=secret&measurement=w"
+        self.assertNotIn("7654", str(successor.call("GET", table)))
+        self.assertIn("7654", str(self.hub.call("GET", table + "&device=stamped")))
+        yesterday = (int(time.time()) // 86400 - 1) * 86400_000
+        report = f"/readings?measurement=w&aggregate=max&step=1d&from={yesterday}"
+        self.assertNotIn("7654", str(successor.call("GET", report)))
+        self.assertIn("7654", str(self.hub.call("GET", report)))
+        send("iothub-creation-time-utc", time.time() + 1, w=21)
+        self.assertEqual(successor.call("GET", report)["rows"][-1]["max"], 21)
+
+        # A clock that is not set says nothing about the handover.
+        for created, value in ((time.time() + 1, 61), (0, 62)):
+            send("iothub-creation-time-utc", created, t=value)
+            self.assertEqual(successor.call("GET", "/devices/stamped/telemetry/latest")["fields"]["t"]["value"], value)
+        until("an alarm", lambda: self.alarms("stamped"))
+        self.assertNotIn("7654", str(self.alarms("stamped") + self.alarms("stamped", "/alarms/history")))
 
     def test_a_batch_that_straddles_a_handover_raises_alarms_only_on_its_later_values(self):
         self.hub.call("PUT", "/devices/straddling", {})

@@ -20,6 +20,7 @@ use roost_partition::operation::HandleAlarms;
 use tokio::time::timeout;
 
 use super::AlarmsExt as _;
+use super::records::alarms_of;
 use crate::customers::CustomersExt as _;
 use crate::error::invalid;
 
@@ -111,9 +112,14 @@ pub impl HubClient {
             own = self.own_devices(customers, devices).await?;
         }
         let (mut groups, mut refused) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
-        for (id, since) in alarms {
+        for (id, mut since) in alarms {
             let by = match own.get(&id.device) {
-                Some(ownership) => Customers::from(ownership).attribute(by),
+                Some(owner) => {
+                    if owner.is_since_upgrade && since == Some(owner.since) {
+                        since = Some(true_start(self, &id, owner.since).await?);
+                    }
+                    Customers::from(owner).attribute(by)
+                }
                 None if customers.is_none() => by.to_owned(),
                 None => {
                     refused.push((id, AlarmRefusal::NotOpen));
@@ -285,4 +291,19 @@ async fn change_mutes(
         change(&mut mutes).map(|()| Some(mutes))
     });
     Ok(Box::pin(update).await?.unwrap_or_default().last_id)
+}
+
+/// Returns the start of the alarm that appears to a customer to have begun at the upgrade.
+async fn true_start(
+    hub: &HubClient,
+    id: &AlarmId,
+    upgrade: Timestamp,
+) -> Result<Timestamp, HubError> {
+    let alarms = match alarms_of(hub, &id.device, &id.rule).await {
+        // Customers do not learn which rules exist.
+        Err(error) if error.code() == ErrorCode::GenericNotFound => Vec::new(),
+        other => other?,
+    };
+    let stored = alarms.iter().find(|it| it.id() == *id);
+    Ok(stored.map_or(upgrade, |it| it.since.min(upgrade)))
 }

@@ -55,7 +55,7 @@ pub impl HubClient {
             })))
         };
         let mut alarms = visible().await?;
-        let by = &ownership.map_or_else(|| by.to_owned(), |it| Customers::from(it).attribute(by));
+        let customers = ownership.map(Customers::from);
         alarms.first().ok_or_else(not_open)?;
         alarms.retain(|alarm| since.is_none_or(|since| since == alarm.since));
         let Some(mut alarm) = alarms.first().cloned() else {
@@ -65,13 +65,14 @@ pub impl HubClient {
         if alarms.iter().all(|alarm| alarm.acknowledgement.is_some()) {
             return Ok(alarm);
         }
-        let own = Acknowledgement::new(by, self.now());
-        if alarms.iter().any(|alarm| !alarm.details.sensor.is_empty()) {
+        let name = customers.as_ref().map(|it| it.attribute(by));
+        let own = Acknowledgement::new(name.as_deref().unwrap_or(by), self.now());
+        if customers.is_some() || alarms.iter().any(|alarm| !alarm.details.sensor.is_empty()) {
             let ids = alarms
                 .iter()
                 .map(|alarm| (alarm.id(), Some(alarm.since)))
                 .collect();
-            self.handle_alarms(ids, AlarmAction::Acknowledge, (by, None), "")
+            self.handle_alarms(ids, AlarmAction::Acknowledge, (by, customers.as_ref()), "")
                 .await?;
         } else {
             let request = AcknowledgeAlarm {
@@ -190,7 +191,7 @@ pub impl HubClient {
     }
 }
 
-async fn alarms_of(
+pub(super) async fn alarms_of(
     hub: &HubClient,
     device: &DeviceId,
     rule: &str,

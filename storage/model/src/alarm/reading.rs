@@ -208,6 +208,7 @@ impl<'a> Reading<'a> {
     /// Fails if a source matches the message's topic, and its body cannot be read.
     pub fn measure(&self, measurement: &Measurement) -> Result<Vec<SensorReading>, &Unreadable> {
         let body = match self.members {
+            _ if self.record.predates(self.since, self.enqueued_at) => return Ok(Vec::new()),
             Some(members) if self.is_simple => members,
             _ if measurement.may_read(&self.payload) => self.decoded().as_ref()?.body(),
             _ => return Ok(Vec::new()),

@@ -193,22 +193,27 @@ impl AlarmRecord {
         }
     }
 
-    /// Returns whether the customer who has a device with this id may see the alarm.
-    pub fn is_visible_to(&self, owner: &Ownership) -> bool {
-        self.generation == owner.generation && self.began_at() >= owner.since
-    }
-
-    /// Returns an open alarm as that customer may see it. The upgrade to 0.8 ends no alarm, so an older one is shown without its
-    /// values and notes, which may be from an earlier customer's time.
+    /// Returns an open alarm as the customer who has a device with this id may see it. The upgrade to 0.8 ends no alarm, and
+    /// the time before it may be an earlier customer's. So an older alarm appears to have begun at the upgrade.
     pub fn open_for(mut self, owner: &Ownership) -> Option<Self> {
-        if self.is_visible_to(owner) {
+        if self.generation != owner.generation {
+            return None;
+        }
+        if self.began_at() >= owner.since {
             return Some(self);
         }
+        let (start, details) = (owner.since, &mut self.details);
+        self.since = self.since.max(start);
         if let AlarmCause::Value(cause) = &mut self.cause {
-            cause.values = AlarmValues::default();
+            (cause.values, cause.message_at) = (AlarmValues::default(), start);
         }
-        self.details.notes.retain(|it| it.author.at >= owner.since);
-        (owner.is_since_upgrade && self.generation == owner.generation).then_some(self)
+        details.progress.seen_at = details.progress.seen_at.max(start);
+        details.sensor_time = None;
+        details.notes.retain(|it| it.author.at >= start);
+        if let Some(earlier) = self.acknowledgement.as_mut().filter(|it| it.at < start) {
+            *earlier = Acknowledgement::new("the operator", start);
+        }
+        owner.is_since_upgrade.then_some(self)
     }
 
     /// Returns the fields that an [`Alarm`] has. An alarm on values gets a `silent_for` of zero.
@@ -283,6 +288,14 @@ impl AlarmRecord {
             body["clearedTime"] = json!(at.to_iso());
         }
         body
+    }
+}
+
+impl PastAlarm {
+    /// Like [`AlarmRecord::open_for`], if the alarm has ended in that customer's time.
+    pub fn shown_to(self, owner: &Ownership) -> Option<Self> {
+        let alarm = self.alarm.open_for(owner)?;
+        (self.cleared_at >= owner.since).then_some(Self { alarm, ..self })
     }
 }
 

@@ -1,7 +1,10 @@
 use serde_json::json;
 
 use super::*;
-use crate::alarm::{AlarmCause, AlarmDetails, AlarmRecord, Severity, ValueCause};
+use crate::alarm::{
+    Acknowledgement, AlarmCause, AlarmDetails, AlarmRecord, ClearReason, PastAlarm, Severity,
+    ValueCause,
+};
 use crate::codec;
 use crate::twin::{Patch, SectionChange, TwinLimits};
 use crate::{Action, Limits, Role, TwinRef, TwinUpdate};
@@ -122,8 +125,7 @@ fn an_unreadable_time_hides_all_history_and_stops_no_alarm() {
 }
 
 #[test]
-fn an_alarm_from_before_the_upgrade_is_shown_without_its_values_and_one_from_before_a_handover_is_not()
- {
+fn an_alarm_from_before_the_upgrade_begins_with_it_and_one_from_before_a_handover_is_hidden() {
     let alarm = AlarmRecord {
         device: "d".parse().unwrap(),
         generation: Generation(1),
@@ -140,12 +142,20 @@ fn an_alarm_from_before_the_upgrade_is_shown_without_its_values_and_one_from_bef
                 .unwrap()
                 .1,
         }),
-        acknowledgement: None,
-        details: AlarmDetails::default(),
+        acknowledgement: Some(Acknowledgement::new("ann", Timestamp(5))),
+        details: AlarmDetails {
+            sensor_time: Some(Timestamp(4)),
+            ..AlarmDetails::default()
+        },
     };
-    for (since, is_since_upgrade, values) in [
-        (5, true, Some(json!({"$body.t": 7}))),
-        (6, true, Some(json!({}))),
+    let upgrade = Timestamp(6).to_iso();
+    let since_upgrade = json!({
+        "deviceId": "d", "rule": "r", "severity": "critical", "raiseWhen": "$body.t > 1", "values": {},
+        "since": upgrade, "messageTime": upgrade, "acknowledgedTime": upgrade, "acknowledgedBy": "the operator",
+    });
+    for (since, is_since_upgrade, shown) in [
+        (5, true, Some(alarm.to_json(None))),
+        (6, true, Some(since_upgrade)),
         (6, false, None),
     ] {
         let owner = Ownership {
@@ -156,12 +166,20 @@ fn an_alarm_from_before_the_upgrade_is_shown_without_its_values_and_one_from_bef
             is_since_upgrade,
         };
         assert_eq!(
-            alarm
-                .clone()
-                .open_for(&owner)
-                .map(|it| it.to_json(None)["values"].take()),
-            values
+            alarm.clone().open_for(&owner).map(|it| it.to_json(None)),
+            shown
         );
+        for (cleared_at, expected) in [(4, None), (7, shown)] {
+            let past = PastAlarm {
+                alarm: alarm.clone(),
+                cleared_at: Timestamp(cleared_at),
+                reason: ClearReason::ClearedManually,
+            };
+            assert_eq!(
+                past.shown_to(&owner).map(|it| it.alarm.to_json(None)),
+                expected
+            );
+        }
     }
 }
 

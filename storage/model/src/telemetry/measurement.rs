@@ -65,6 +65,13 @@ pub struct Definitions {
     pub measurements: BTreeMap<String, Measurement>,
 }
 
+impl Definitions {
+    /// Returns the kept measurements with their names.
+    pub fn kept(&self) -> impl Iterator<Item = (&str, &Measurement, Keep)> {
+        Keep::among(&self.measurements)
+    }
+}
+
 // A valid definition has no NaN.
 impl Eq for Measurement {}
 
@@ -123,6 +130,11 @@ impl Measurement {
                 .max
                 .is_none_or(|max| earlier.max.is_some_and(|it| it <= max))
             && self.sources.starts_with(&earlier.sources)
+    }
+
+    /// Returns whether both definitions give the same readings.
+    pub fn reads_like(&self, other: &Self) -> bool {
+        self.extends(other) && other.extends(self)
     }
 
     /// Returns the level that a cluster needs to read the definition.

@@ -39,6 +39,8 @@ pub(super) struct Cell {
     pub(super) column: usize,
     pub(super) sequence: SequenceNumber,
     pub(super) arrived_at: Timestamp,
+    /// The message's [creation time](Record::creation_time), or else its arrival.
+    pub(super) created_at: Timestamp,
     pub(super) generation: Generation,
     /// That of the reading. The newest one wins, and then the last to arrive.
     pub(super) time: Timestamp,
@@ -47,9 +49,11 @@ pub(super) struct Cell {
 }
 
 impl Row {
-    /// Returns the value of one of the row's cells.
-    pub(super) fn to_value(&self, cell: &Cell) -> FleetValue {
-        let invalid = self.cell(&cell.sensor, cell.column + INVALID);
+    /// Returns the value of one of the row's cells, with a newer invalid reading unless that was created before `since`.
+    pub(super) fn to_value(&self, cell: &Cell, since: Timestamp) -> FleetValue {
+        let invalid = self
+            .cell(&cell.sensor, cell.column + INVALID)
+            .filter(|it| it.created_at >= since);
         let newer = invalid.filter(|it| (it.time, it.sequence) > (cell.time, cell.sequence));
         FleetValue {
             invalid: Extension(Vec::from_iter(
@@ -116,12 +120,14 @@ impl Row {
         let is_plain = event
             .system_property(SystemProperty::MqttDelivery)
             .is_some();
+        let created_at = record.creation_time(at).unwrap_or(at);
         for (column, source) in columns.iter().enumerate() {
             let cell = |sensor: String, time, value| Cell {
                 sensor: sensor.into(),
                 column,
                 sequence,
                 arrived_at: at,
+                created_at,
                 generation: record.generation(),
                 time,
                 value,

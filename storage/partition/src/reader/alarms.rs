@@ -62,14 +62,17 @@ impl Reader {
         let own = customers
             .map(|it| self.own_devices(it, device.cloned().as_slice()))
             .transpose()?;
+        let shown = |value: &[u8]| -> Result<Option<PastAlarm>, PartitionError> {
+            let past = entry::decode_internal::<PastAlarm>(value)?;
+            let Some(own) = &own else {
+                return Ok(Some(past));
+            };
+            Ok(own.get(&past.alarm.device).and_then(|it| past.shown_to(it)))
+        };
         let is_visible = |index: &[u8], value: &[u8]| -> Result<bool, PartitionError> {
             let Some(own) = &own else { return Ok(true) };
             let id = identity::parse_key(identity::device_part(index))?.device;
-            own.get(&id).map_or(Ok(false), |it| {
-                Ok(entry::decode_internal::<PastAlarm>(value)?
-                    .alarm
-                    .is_visible_to(it))
-            })
+            Ok(own.contains_key(&id) && shown(value)?.is_some())
         };
         let is_selected = |index: &[u8]| {
             let mut parts = index.split(|byte| *byte == 0);
@@ -94,7 +97,9 @@ impl Reader {
             }
             newest
                 .into_iter()
-                .map(|(position, value)| entry::decode_internal(&value).map(|it| (position, it)))
+                .filter_map(|(position, value)| {
+                    Some(shown(&value).transpose()?.map(|it| (position, it)))
+                })
                 .collect()
         })
     }

@@ -30,6 +30,9 @@ impl EventBounds {
 }
 
 impl Reader {
+    /// The size of the events that one step of a long scan reads.
+    pub(crate) const STEP_BYTES: usize = 1 << 20;
+
     /// Returns the stream's bounds, without disk I/O.
     pub fn bounds(&self) -> EventBounds {
         let row = self.row();
@@ -98,16 +101,15 @@ impl Reader {
         &self,
         range: &mut Range<SequenceNumber>,
     ) -> Result<Vec<(SequenceNumber, Timestamp, Record)>, PartitionError> {
-        const STEP_BYTES: usize = 1 << 20;
         let (mut events, mut bytes) = (Vec::new(), 0);
         // If nothing is returned, the range has only the numbers that a restore has skipped.
         let start = std::mem::replace(&mut range.start, range.end);
-        for batch in self.events(start, usize::MAX, STEP_BYTES)? {
+        for batch in self.events(start, usize::MAX, Self::STEP_BYTES)? {
             for item in &batch {
                 let (sequence, record) =
                     item.map_err(|error| PartitionError::row("event", error))?;
                 range.start = sequence.min(range.end);
-                if sequence >= range.end || bytes > 2 * STEP_BYTES {
+                if sequence >= range.end || bytes > 2 * Self::STEP_BYTES {
                     return Ok(events);
                 }
                 bytes += decoded_size(&record);

@@ -75,15 +75,22 @@ impl Reader {
         series: &Series,
         range: &mut Range<u32>,
     ) -> Result<Vec<(u32, SummaryRow)>, PartitionError> {
+        self.map_summary_page(series, range, summary::decode)
+    }
+
+    /// Like [`Self::summary_page`], with each row's bytes passed to `read`.
+    pub(crate) fn map_summary_page<T>(
+        &self,
+        series: &Series,
+        range: &mut Range<u32>,
+        read: impl Fn(&[u8]) -> Result<T, PartitionError>,
+    ) -> Result<Vec<(u32, T)>, PartitionError> {
         let [from, to] = suffixes(series, range.clone());
         let page: Vec<_> = self.read(|rows, _| {
             let page = rows.scan(PARTITION, &from, &to).take(PAGE_ROWS).map(|row| {
                 let (suffix, value) = row?;
                 let stored = entry::decode(entry::parse_suffix(&suffix)?, &value)?;
-                Ok((
-                    Series::parse(&stored.key.bytes)?.1,
-                    summary::decode(&stored.value)?,
-                ))
+                Ok((Series::parse(&stored.key.bytes)?.1, read(&stored.value)?))
             });
             page.collect()
         })?;

@@ -144,7 +144,7 @@ impl ReportRun {
             if Some(series.generation) == generation {
                 sensors.insert(series.sensor, BTreeMap::new());
             } else if self.query.customers.is_empty()
-                && series.sensor != PendingReading::unreadable_sensor()
+                && series.sensor != PendingReading::UNREADABLE_SENSOR
             {
                 self.note_deleted_series(keep, &series)?;
             }
@@ -170,10 +170,9 @@ impl ReportRun {
         });
         let mut sensors = sensors.collect::<Result<Vec<_>, _>>()?;
         // A device that goes on with other sensors has replaced the dormant ones.
-        let unreadable = PendingReading::unreadable_sensor();
         if sensors
             .iter()
-            .any(|it| !it.is_dormant && it.series.sensor != unreadable)
+            .any(|it| !it.is_dormant && it.series.sensor != PendingReading::UNREADABLE_SENSOR)
         {
             sensors.retain(|it| !it.is_dormant);
         }
@@ -192,7 +191,7 @@ impl ReportRun {
         mut pending: BTreeMap<u32, Vec<PendingReading>>,
     ) -> Result<Sensor, PartitionError> {
         let (mut rows, mut is_dormant) = (rows_of(keep, &self.needed), false);
-        if series.sensor == PendingReading::unreadable_sensor() {
+        if series.sensor == PendingReading::UNREADABLE_SENSOR {
             rows = rows_of(keep, &self.query.arrivals());
         } else if self.query.has_increase {
             let before = self.reader.outermost_row(&series, 0..rows.start, true)?;
@@ -259,7 +258,7 @@ impl ReportRun {
         });
         let summaries = pages.flatten().flat_map(|(_, row)| row.steps);
         let name = sensor.series.sensor.as_str();
-        let added = if name == PendingReading::unreadable_sensor() {
+        let added = if name == PendingReading::UNREADABLE_SENSOR {
             device.readings.add_unreadable(
                 (&self.query, &decoders),
                 device.since,

@@ -95,12 +95,7 @@ impl EarlierReadings {
                 if arrived_at < from || count >= MAX_EARLIER {
                     return ControlFlow::Break(());
                 }
-                let origin = EventOrigin {
-                    partition: reader.partition(),
-                    sequence,
-                    generation: record.generation(),
-                    arrived_at,
-                };
+                let origin = EventOrigin::new((reader.partition(), sequence), arrived_at, record);
                 let message = messages.read(record, arrived_at);
                 let found = PendingReading::all_of(origin, message.measure(measurement));
                 for reading in found.filter(|it| it.time >= self.times.start) {
@@ -214,8 +209,8 @@ impl Reader {
         readings: Vec<PendingReading>,
         generation_of: impl Fn(&EventOrigin) -> Generation,
     ) -> Result<BTreeMap<(Series, u32), Vec<PendingReading>>, PartitionError> {
-        let unreadable = PendingReading::unreadable_sensor();
-        let is_named = |sensor: &String| !sensor.is_empty() && *sensor != unreadable;
+        let is_named =
+            |sensor: &String| !sensor.is_empty() && sensor != PendingReading::UNREADABLE_SENSOR;
         let mut sensors = BTreeMap::<Generation, BTreeSet<String>>::new();
         if readings.iter().any(|it| is_named(&it.sensor)) {
             for series in self

@@ -80,12 +80,7 @@ impl SummaryPass {
             if self.readings >= Self::MAX_READINGS {
                 return Ok(false);
             }
-            let origin = EventOrigin {
-                partition: self.reader.partition(),
-                sequence,
-                generation: record.generation(),
-                arrived_at,
-            };
+            let origin = EventOrigin::new((self.reader.partition(), sequence), arrived_at, &record);
             let message = (record.kind() == EventKind::Telemetry)
                 .then(|| self.messages.read(&record, arrived_at));
             for part in self

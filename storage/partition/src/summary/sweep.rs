@@ -75,7 +75,7 @@ impl SummarySweep {
                     raised.insert(keep.id, progress);
                 }
                 let mut rest = first..end;
-                let page = reader.summary_page(&series, &mut rest)?;
+                let page = reader.map_summary_page(&series, &mut rest, |_| Ok(()))?;
                 transaction
                     .writes
                     .extend(page.iter().map(|it| (series.key(it.0), None)));

@@ -1,5 +1,7 @@
 //! Reports from summaries, compared with those from the events.
 
+mod hub;
+
 use std::ops::Range;
 use std::time::Duration;
 
@@ -14,8 +16,9 @@ use roost_model::telemetry::{
 use roost_model::{IdentityRecord, Precondition, Timestamp};
 use serde_json::{Value, json};
 
+use self::hub::Hub;
 use super::reports::{DAY, PARTITIONS, day, replica_with_devices};
-use super::support::{Replica, merge, one_shot, update_twin};
+use super::support::{Replica, event, merge, one_shot, one_shot_event, update_twin};
 use crate::operation::CommitEntries;
 use crate::{DeleteIdentity, Gaps, ReportRun, SummaryPass, SummarySweep, TrimEvents, UpdateTwin};
 
@@ -24,12 +27,6 @@ const PERIOD: Duration = Duration::from_hours(30 * 24);
 
 /// The time, the group, each aggregate, and whether it is complete.
 type Row = (Timestamp, Vec<Option<String>>, [Option<f64>; 8], bool);
-
-struct Hub {
-    replica: Replica,
-    devices: [IdentityRecord; 2],
-    rules: AlarmRules,
-}
 
 /// Returns the time some seconds after a midnight in UTC.
 fn at(seconds: u64) -> Timestamp {
@@ -52,162 +49,6 @@ fn increase(times: Range<u64>) -> ReadingQuery {
     ReadingQuery {
         has_increase: true,
         ..query(times, "1h", "UTC")
-    }
-}
-
-impl Hub {
-    fn new(step: Duration) -> Self {
-        let (mut replica, devices) = replica_with_devices();
-        replica.now = day(5);
-        let source = Source {
-            path: "[*].v".to_owned(),
-            sensor: "id".to_owned(),
-            time: "ts".to_owned(),
-            ..Source::default()
-        };
-        let measurement = Measurement {
-            sources: vec![source],
-            ..Measurement::default()
-        };
-        let mut rules = AlarmRules::default();
-        rules.save_measurement("m", &measurement, day(0)).unwrap();
-        rules
-            .keep_measurement("m", (PERIOD, Some(step)), day(0))
-            .unwrap();
-        Self {
-            replica,
-            devices,
-            rules,
-        }
-    }
-
-    fn kept(&self) -> (&Measurement, Keep) {
-        let (_, measurement, keep) = self.rules.kept().next().unwrap();
-        (measurement, keep)
-    }
-
-    fn send(
-        &mut self,
-        device: usize,
-        readings: impl IntoIterator<Item = (impl ToString, u64, f64)>,
-    ) {
-        let item = |(id, seconds, value): (_, _, f64)| json!({"id": ToString::to_string(&id), "ts": at(seconds).0, "v": value});
-        let body = Value::from_iter(readings.into_iter().map(item)).to_string();
-        assert_eq!(
-            self.replica
-                .append(&[one_shot(&self.devices[device], &body)])
-                .exceptions,
-            []
-        );
-    }
-
-    fn commit(&mut self, transaction: Transaction) {
-        self.replica.execute(CommitEntries(transaction)).unwrap();
-    }
-
-    /// Runs a pass, which stops like a killed leader after this many writes.
-    fn pass(&mut self, writes: usize) {
-        let reader = self.replica.reader();
-        let (progress, _) = reader
-            .summary_progress(self.kept(), &Gaps::default())
-            .unwrap();
-        self.commit(progress.save());
-        let kept = vec![(self.kept().0.clone(), progress)];
-        let mut pass = SummaryPass::new(&reader, kept, self.rules.compile_decoders().unwrap());
-        while pass.step().unwrap() {}
-        let (progress, batches) = (pass.progress(), pass.into_batches(PARTITIONS).unwrap());
-        let mut left = writes;
-        for (_, batch) in batches {
-            for mut transaction in reader
-                .merge_summaries(batch, self.rules.compile_decoders().unwrap())
-                .unwrap()
-            {
-                transaction.writes.truncate(left);
-                left -= transaction.writes.len();
-                self.commit(transaction);
-            }
-        }
-        if left > 0 {
-            self.commit(progress);
-        }
-    }
-
-    /// Summarizes the events, and deletes them.
-    fn expire(&mut self) {
-        self.pass(usize::MAX);
-        self.trim();
-    }
-
-    fn trim(&mut self) {
-        let before = self.replica.reader().bounds().next;
-        self.replica.run(TrimEvents { before });
-    }
-
-    fn sweep(&mut self, now: Option<Timestamp>) {
-        let mut sweep = SummarySweep::new(&self.rules, now);
-        while let Some(deletions) = sweep.step(&self.replica.reader()).unwrap() {
-            self.commit(deletions);
-        }
-    }
-
-    fn count(&self, keyspace: Keyspace) -> u64 {
-        self.replica
-            .reader()
-            .count_entries(&Key::new(keyspace, ""))
-            .unwrap()
-    }
-
-    fn try_report(
-        &self,
-        query: &ReadingQuery,
-        is_kept: bool,
-    ) -> Result<(Vec<Row>, Report), String> {
-        let mut query = query.clone();
-        query.measurement = self.kept().0.clone();
-        query.measurement.keep.0.retain(|_| is_kept);
-        let (hub, now) = (
-            (PARTITIONS, Gaps::default(), Timestamp::NEVER),
-            self.replica.now,
-        );
-        let mut run = ReportRun::new(
-            &self.replica.reader(),
-            hub,
-            query.clone(),
-            (self.rules.compile_decoders().unwrap(), now),
-        )
-        .unwrap();
-        let report = std::iter::repeat_with(|| run.step().transpose())
-            .flatten()
-            .next()
-            .unwrap();
-        let report = report.map_err(|error| error.to_string())?;
-        let rows = report.rows(&query, now).into_iter();
-        let rows = rows.map(|it| {
-            (
-                it.time,
-                it.group.to_vec(),
-                Aggregate::ALL.map(|all| it.value(all)),
-                it.is_complete,
-            )
-        });
-        Ok((rows.collect(), report))
-    }
-
-    /// Returns one aggregate of each row, with `?` after an incomplete one.
-    fn show(&self, query: &ReadingQuery, aggregate: Aggregate) -> String {
-        let (rows, _) = self.try_report(query, true).unwrap();
-        let cell = |row: &Row| {
-            format!(
-                "{}{}",
-                row.2[aggregate as usize].unwrap_or(f64::NAN),
-                if row.3 { "" } else { "?" }
-            )
-        };
-        Vec::from_iter(rows.iter().map(cell)).join(" ")
-    }
-
-    fn caveats(&self, query: &ReadingQuery, kind: Caveat) -> u64 {
-        self.try_report(query, true).unwrap().1.count(kind)
     }
 }
 
@@ -501,6 +342,32 @@ fn a_customer_gets_no_step_that_may_have_a_reading_of_the_former_one() {
     });
     hours.customers = Customers::new(["new".to_owned()]).ok().into();
     assert_eq!(hub.show(&hours, Aggregate::Max), "2? 3");
+}
+
+#[test]
+fn a_customer_gets_no_step_with_a_message_that_was_created_before_the_handover() {
+    let mut hub = Hub::new(Keep::DEFAULT_STEP);
+    for (time, created, value) in [(HOUR, 50, 9), (HOUR + 1, HOUR, 1), (2 * HOUR, 150, 2)] {
+        let mut event = event(&json!([{"id": "a", "ts": at(time).0, "v": value}]).to_string());
+        let name = "iothub-creation-time-utc".to_owned();
+        event.properties.push((name, Some(at(created).to_iso())));
+        hub.replica
+            .append(&[one_shot_event(&hub.devices[0], &event)]);
+    }
+    let tags = json!({"customer": "new", "customerSince": at(100).to_iso()});
+    hub.replica.update_twin(UpdateTwin {
+        tags: merge(&tags.to_string()),
+        ..update_twin(hub.devices[0].identity.device.as_str())
+    });
+    let all = query(0..3 * HOUR, "1h", "UTC");
+    let mut own = all.clone();
+    own.customers = Customers::new(["new".to_owned()]).ok().into();
+    hub.pass(usize::MAX);
+    assert_eq!(hub.show(&own, Aggregate::Max), "1 2");
+    hub.trim();
+    assert_eq!(hub.show(&own, Aggregate::Max), "2");
+    assert_eq!(hub.caveats(&own, Caveat::CutSummary), 1);
+    assert_eq!(hub.show(&all, Aggregate::Max), "9 2");
 }
 
 #[test]

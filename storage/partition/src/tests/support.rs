@@ -387,13 +387,17 @@ pub(super) fn will(body: &str) -> Will {
 
 /// Returns a record of a session.
 pub(super) fn record(name: &str, epoch: ConnectionEpoch, sequence: u64, body: &str) -> Bytes {
-    record_of(name, Generation(0), epoch, sequence, body)
+    record_of(name, Generation(0), epoch, sequence, &event(body))
 }
 
 /// Returns a record of a one-shot request.
 pub(super) fn one_shot(record: &IdentityRecord, body: &str) -> Bytes {
+    one_shot_event(record, &event(body))
+}
+
+pub(super) fn one_shot_event(record: &IdentityRecord, event: &Event) -> Bytes {
     let name = record.identity.to_string();
-    record_of(&name, record.generation, ConnectionEpoch(0), 0, body)
+    record_of(&name, record.generation, ConnectionEpoch(0), 0, event)
 }
 
 fn record_of(
@@ -401,7 +405,7 @@ fn record_of(
     generation: Generation,
     epoch: ConnectionEpoch,
     sequence: u64,
-    body: &str,
+    event: &Event,
 ) -> Bytes {
     let identity = id(name);
     let source = MessageSource::Telemetry;
@@ -414,7 +418,7 @@ fn record_of(
         sequence,
     };
     let mut out = BytesMut::new();
-    encode_record(&mut out, &origin, &event(body));
+    encode_record(&mut out, &origin, event);
     out.freeze()
 }
 

@@ -28,9 +28,6 @@ use crate::error::PartitionError;
 use crate::reader::{NewestMessages, Reader};
 use crate::table::identity;
 
-/// The size of the events that one call of [`Evaluator::evaluate`] reads. It stops early if they inflate to twice that.
-const STEP_BYTES: usize = 1 << 20;
-
 /// The state of one partition's alarms under one version of the rules.
 #[derive(Debug)]
 pub(super) struct Evaluator {
@@ -93,14 +90,17 @@ impl Evaluator {
         }
         let mut bytes = 0;
         // If nothing is returned, the range has only the numbers that a restore has skipped.
-        for batch in self.reader.events(range.start, usize::MAX, STEP_BYTES)? {
+        for batch in self
+            .reader
+            .events(range.start, usize::MAX, Reader::STEP_BYTES)?
+        {
             let at = batch.header.enqueued_at;
             for item in &batch {
                 let (sequence, record) =
                     item.map_err(|error| PartitionError::row("event", error))?;
                 progress.next = sequence.min(range.end);
                 progress.last_at = Some(at);
-                let is_done = sequence >= range.end || bytes > 2 * STEP_BYTES;
+                let is_done = sequence >= range.end || bytes > 2 * Reader::STEP_BYTES;
                 if is_done || !self.expire_timers(at)? || self.alarms.is_full() {
                     return Ok(progress);
                 }

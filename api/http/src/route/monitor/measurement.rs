@@ -134,11 +134,7 @@ async fn describe_change(
         }
     }
     let present = hub.measurement(name)?;
-    let is_same = (
-        &present.unit,
-        present.extends(changed),
-        changed.extends(&present),
-    ) == (&changed.unit, true, true);
+    let is_same = present.unit == changed.unit && present.reads_like(changed);
     if !is_same && call.require_all_events("a sample").is_ok() {
         for (when, measurement) in [("Now", &present), ("Afterwards", changed)] {
             let query = PreviewQuery::new(name, measurement.clone(), None);

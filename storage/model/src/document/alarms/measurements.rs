@@ -62,7 +62,7 @@ impl AlarmRules {
         let (replaced, mut saved) = (self.measurements.remove(name), measurement.clone());
         if let Some(earlier) = &replaced {
             saved.keep = earlier.keep.clone();
-            if !earlier.extends(&saved) || !saved.extends(earlier) {
+            if !saved.reads_like(earlier) {
                 saved.keep.0.iter_mut().for_each(|it| it.revise(now));
             }
         }
@@ -115,8 +115,7 @@ impl AlarmRules {
 
     /// Returns the kept measurements with their names.
     pub fn kept(&self) -> impl Iterator<Item = (&str, &Measurement, Keep)> {
-        let all = self.measurements.iter();
-        all.filter_map(|(name, it)| Some((name.as_str(), it, *it.keep.get()?)))
+        Keep::among(&self.measurements)
     }
 
     /// Adds, replaces or removes a decoder. If it changes one, the rules on measurements get new revisions.

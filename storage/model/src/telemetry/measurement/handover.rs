@@ -1,20 +1,44 @@
 //! Finds the readings that a device has buffered since before it was handed over to another customer.
 //!
-//! A time applies to the object in which a source has found it, with everything inside that has no time of its own.
+//! A message's creation time applies to all of it. A time in the body applies to the object in which a source has found it, with
+//! everything inside that has no time of its own.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{Definitions, Envelope};
-use crate::event::Record;
+use super::{Definitions, Envelope, plausible_time};
+use crate::event::raw::Property;
+use crate::event::{Record, SystemProperty};
 use crate::id::with_device;
 use crate::telemetry::Fields;
 use crate::time::Timestamp;
 
 /// Whether the time of an object precedes the handover, by the object's address.
 type Scopes = BTreeMap<*const Value, bool>;
+
+impl Record {
+    /// Returns the message's `iothub-creation-time-utc`, unless the sender's clock is not set. SDKs send it as either kind of
+    /// property.
+    pub fn creation_time(&self, arrived_at: Timestamp) -> Option<Timestamp> {
+        let (wanted, mut text) = (SystemProperty::CreationTimeUtc, None);
+        let visited = self.visit_properties(|property| match property {
+            Property::System(name, value) if name == wanted => text = Some(value),
+            Property::Application(name, value) if name == wanted.name() => text = text.or(value),
+            _ => {}
+        });
+        plausible_time(visited.ok().and(text)?, arrived_at)
+    }
+
+    /// Returns whether the message states that it was created before a handover.
+    pub fn predates(&self, handover: Timestamp, arrived_at: Timestamp) -> bool {
+        !handover.is_never()
+            && self
+                .creation_time(arrived_at)
+                .is_some_and(|it| it < handover)
+    }
+}
 
 impl Definitions {
     /// Returns whether a message has a reading from before a handover. The next customer must not see its body.
@@ -32,6 +56,9 @@ impl Definitions {
         record: &'r Record,
         at: Timestamp,
     ) -> Option<Cow<'r, Record>> {
+        if record.predates(handover, at) {
+            return None;
+        }
         let timed = self.measurements.values().filter(|it| it.has_times());
         if handover.is_never() || timed.clone().next().is_none() {
             return Some(Cow::Borrowed(record));

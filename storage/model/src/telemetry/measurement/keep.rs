@@ -1,9 +1,11 @@
 //! How long a measurement's summaries are kept, and how time is divided into their steps and rows.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
 
+use super::Measurement;
 use super::clock::MAX_SKEW;
 use crate::time::Timestamp;
 
@@ -36,6 +38,14 @@ impl Keep {
     pub const DEFAULT_STEP: Duration = Duration::from_mins(5);
     /// The maximum number of one device's sensors that have summaries.
     pub const MAX_SENSORS: usize = 1024;
+
+    /// Returns the kept ones of these measurements, with their names.
+    pub(crate) fn among(
+        all: &BTreeMap<String, Measurement>,
+    ) -> impl Iterator<Item = (&str, &Measurement, Self)> {
+        all.iter()
+            .filter_map(|(name, it)| Some((name.as_str(), it, *it.keep.get()?)))
+    }
 
     /// Checks a period and a step, and returns the period rounded up to whole days.
     ///

@@ -25,11 +25,9 @@ const MAX_EXACT: f64 = (1_u64 << 53) as f64;
 const SUM_TOLERANCE: f64 = 1e-13;
 /// No stored time reaches this, which is in the year 2286.
 const END_OF_TIME: u64 = 10_000_000_000_000;
-const COLUMNS: usize = 10 + CAVEATS.len();
-/// The guess for each of the columns after these is zero.
-const PREDICTED: usize = 9;
+const COLUMNS: usize = 11 + CAVEATS.len();
 
-/// The first time, the duration, the count, five values, the revision, the flag and the caveats.
+/// The first time, the duration, the count, five values, the revision, the flag, the age of the oldest message, and the caveats.
 type Numbers = [i64; COLUMNS];
 
 /// The lowest byte of each number in a column, then the second byte of each, and so on, without trailing zeros. The sign of a
@@ -96,7 +94,7 @@ impl SummaryRow {
         let mut steps = Vec::with_capacity(differences.len());
         for step in &differences {
             let mut numbers = step.map(|it| (it >> 1).cast_signed() ^ -(it & 1).cast_signed());
-            for index in 0..PREDICTED {
+            for index in 0..COLUMNS {
                 numbers[index] = predictor
                     .guess(index, &numbers)
                     .wrapping_add(numbers[index]);
@@ -188,8 +186,11 @@ fn to_numbers(step: &StepSummary, scale: Scale) -> Numbers {
     let mut numbers = Numbers::default();
     numbers[..3].copy_from_slice(&[start, end - start, count]);
     numbers[3..8].copy_from_slice(&values);
-    numbers[8..10].copy_from_slice(&[step.revision.into(), step.has_reset.into()]);
-    numbers[10..].copy_from_slice(&step.caveats.map(i64::from));
+    let age = step
+        .created_at
+        .map_or(0, |it| (start - it.0.cast_signed()).max(0));
+    numbers[8..11].copy_from_slice(&[step.revision.into(), step.has_reset.into(), age]);
+    numbers[11..].copy_from_slice(&step.caveats.map(i64::from));
     numbers
 }
 
@@ -205,6 +206,7 @@ fn from_numbers(numbers: Numbers, scale: Scale) -> Option<StepSummary> {
         sum,
         revision,
         has_reset,
+        age,
         caveats @ ..,
     ] = numbers;
     let start = u64::try_from(start).ok()?;
@@ -229,5 +231,6 @@ fn from_numbers(numbers: Numbers, scale: Scale) -> Option<StepSummary> {
         caveats: caveats.map(|it| it as u32),
         revision: revision as u32,
         has_reset: has_reset != 0,
+        created_at: (age > 0).then(|| Timestamp(start.saturating_sub(age.cast_unsigned()))),
     })
 }

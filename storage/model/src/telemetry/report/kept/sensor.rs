@@ -52,7 +52,7 @@ impl DeviceReadings {
             .get()
             .map(|it| it.step)
             .unwrap_or_default();
-        for summary in summaries.filter(|it| it.time >= since && arrivals.contains(&it.time)) {
+        for summary in summaries.filter(|it| !it.predates(since) && arrivals.contains(&it.time)) {
             let count = summary.count(Caveat::UnreadableMessage);
             report.note(Caveat::UnreadableMessage, count.into(), || {
                 self.device.to_string()
@@ -98,7 +98,7 @@ impl DeviceReadings {
         let mut is_sensor = false;
         for summary in summaries {
             let [first, last] = summary.times();
-            if first < visible_from {
+            if first < visible_from || summary.predates(since) {
                 let hidden = query.clip(first.max(since)..Timestamp(last.0 + 1));
                 sensor.note(
                     Caveat::CutSummary,

@@ -3,6 +3,7 @@
 use bincode::{Decode, Encode};
 
 use crate::body::{Decoders, Unreadable};
+use crate::event::Record;
 use crate::id::{Generation, PartitionId};
 use crate::sequence::SequenceNumber;
 use crate::telemetry::report::Caveat;
@@ -30,6 +31,7 @@ pub struct EventOrigin {
     /// That of the device, or of its module.
     pub generation: Generation,
     pub arrived_at: Timestamp,
+    created_at: Option<Timestamp>,
 }
 
 /// A reading that may not be in a summary yet, or the reason why there is none.
@@ -58,13 +60,33 @@ pub struct StepSummary {
     pub(super) revision: u32,
     /// Whether the readings may not be those of a counter that has kept counting, or are of several revisions.
     pub(super) has_reset: bool,
+    /// The earliest [creation time](Record::creation_time) of the messages. One after `time` is not stored.
+    pub(super) created_at: Option<Timestamp>,
+}
+
+impl EventOrigin {
+    pub fn new(
+        (partition, sequence): (PartitionId, SequenceNumber),
+        arrived_at: Timestamp,
+        record: &Record,
+    ) -> Self {
+        Self {
+            partition,
+            sequence,
+            generation: record.generation(),
+            arrived_at,
+            created_at: record.creation_time(arrived_at),
+        }
+    }
 }
 
 impl PendingReading {
     /// The name under which a device's unreadable messages are counted. It is longer than that of any sensor.
-    pub fn unreadable_sensor() -> String {
-        "?".repeat(Measurement::MAX_SENSOR_BYTES + 1)
-    }
+    pub const UNREADABLE_SENSOR: &str =
+        match str::from_utf8(&[b'?'; Measurement::MAX_SENSOR_BYTES + 1]) {
+            Ok(name) => name,
+            Err(_) => unreachable!(),
+        };
 
     /// Converts what a measurement has found in a message.
     pub fn all_of(
@@ -73,7 +95,7 @@ impl PendingReading {
     ) -> impl Iterator<Item = Self> + use<> {
         let unreadable = found.is_err().then(|| Self {
             origin,
-            sensor: Self::unreadable_sensor(),
+            sensor: Self::UNREADABLE_SENSOR.to_owned(),
             time: origin.arrived_at,
             value: None,
             caveat: Some(Caveat::UnreadableMessage),
@@ -114,12 +136,18 @@ impl StepSummary {
             caveats: CAVEATS.map(|it| (reading.caveat == Some(it)).into()),
             revision,
             has_reset: false,
+            created_at: reading.origin.created_at,
         }
     }
 
     /// Returns the times of the first and the last reading.
     pub fn times(&self) -> [Timestamp; 2] {
         [self.time, self.readings.map_or(self.time, |it| it.last.0)]
+    }
+
+    /// Returns whether the summary may have a reading or a message from before a time.
+    pub(super) fn predates(&self, time: Timestamp) -> bool {
+        self.time < time || self.created_at.is_some_and(|it| it < time)
     }
 
     /// Returns the mark of a step whose readings were erased.
@@ -143,6 +171,7 @@ impl StepSummary {
         }
         self.has_reset |= self.revision != single.revision;
         self.revision = self.revision.min(single.revision);
+        self.created_at = self.created_at.into_iter().chain(single.created_at).min();
         let Some((time, value)) = single.readings.map(|it| it.first) else {
             return;
         };
