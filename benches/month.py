@@ -145,6 +145,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--part", choices=PARTS, nargs="+", default=list(PARTS), metavar="PART", help="what to measure")
     add("--folder", type=Path, default=DATA / "month", help="for each size's hub, figures and logs")
     add("--keep", action="store_true", help="keep a hub that this run builds; later runs use it as it is")
+    add("--cold", action="store_true", help="begin each part without the hub's tables in the page cache")
     add("--days", type=int, default=7, help="age of a new hub's first reading")
     add("--row-readings", type=int, default=1, help="readings in each row of a new hub")
     add("--rate", type=int, default=1000, help="messages a second beside each copy")

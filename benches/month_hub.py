@@ -9,7 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from dev_hub import DevHub
@@ -92,6 +92,8 @@ class Bench:
             system.resume()
             hub = DevHub(self.binaries, system)
             hub.roost("cluster", "status", "--wait")
+            if self.options.cold:
+                evict_tables(system.folder)
             yield hub
         finally:
             system.stop()
@@ -117,6 +119,13 @@ class Bench:
         if report["errors"]:
             self.record(f"{name}: errors of publishers", report["errors"], 0)
             print(report["first_error"], file=sys.stderr)
+
+
+def evict_tables(folder: Path) -> None:
+    """Removes the table files from the page cache."""
+    for table in folder.glob("node-*/state/*.sst"):
+        with suppress(FileNotFoundError), table.open("rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def link_or_copy(source: str, target: str) -> None:

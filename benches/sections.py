@@ -81,6 +81,7 @@ SECTIONS = [
     Section("reports", "reports", 4, script("reports.py"), "--quick"),
     Section("summaries", "a year of summaries", 8, script("summaries.py"), "--quick"),
     Section("customers", "customers' views", 4, script("customers.py"), "--quick"),
+    Section("bulk", "slow webhooks and long commands", 4, script("bulk.py"), "--quick"),
     Section("tokens", "tokens and the IP filter", 1, script("tokens.py"), "--quick"),
     Section("archive", "continuous backup", 3, script("archive.py"), "--quick"),
     Section("standby", "a standby site", 3.5, script("standby.py"), "--quick"),

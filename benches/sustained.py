@@ -13,7 +13,7 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from itertools import pairwise
 from pathlib import Path
 
@@ -28,6 +28,7 @@ DEVICES, WINDOW, BODY_BYTES = 1000, 16, 256
 MIB = 1 << 20
 TITLE = "Rate, wait, log and memory under sustained load"
 PANEL_HEIGHT = 160
+MEMORY_PARTS = ["log_memtables", "log_entries", "state_memtables", "state_block_cache", "remainder"]
 
 
 @dataclass
@@ -46,6 +47,8 @@ class Sample:
     written_mib: list[int]
     # The largest of all nodes. None before 0.7, or if a node has not responded.
     backlog_mib: int | None = None
+    # Each buffer and cache of the node with the most allocated memory, and the `remainder` of that memory.
+    memory_mib: dict[str, int] = field(default_factory=dict)
 
 
 @dataclass
@@ -73,6 +76,9 @@ class Run:
                 thirds[third] = max(thirds.get(third, 0), mib)
         return f"{'; '.join(f'{mib:,}' for mib in thirds.values())} MiB" if thirds else "not reported"
 
+    def memory_peaks(self, name: str) -> str:
+        return self.peaks(lambda sample: sample.memory_mib.get(name))
+
     def figures(self, baseline: Run | None) -> dict[str, str]:
         samples, first, last = self.samples, self.samples[0], self.samples[-1]
         acked = sum(sample.acked for sample in samples)
@@ -89,6 +95,8 @@ class Run:
             "largest log of a node": f"{max(max(sample.log_mib) for sample in samples):,} MiB",
             "most memory of a node": f"{max(max(sample.resident_mib) for sample in samples):,} MiB",
             "that memory, in each third of the run": self.peaks(lambda sample: max(sample.resident_mib)),
+            **{
+f"of that, `{name}`": self.memory_peaks(name) for name in MEMORY_PARTS            },
             "largest backlog of compaction, in each third": self.peaks(lambda sample: sample.backlog_mib),
             "bytes that a node writes, for a byte of body": f"{written * MIB / (acked * BODY_BYTES):.2f}",
             "acknowledged readings": f"{acked:,}",
@@ -131,9 +139,21 @@ def largest_backlog_mib(hub: DevHub) -> int | None:
     return int(max(map(sum, nodes))) // MIB if all(nodes) else None
 
 
+def memory_mib(hub: DevHub) -> dict[str, int]:
+    def allocated(node: dict[str, float]) -> float:
+        return sum(size for key, size in node.items() if key.startswith("roost_memory_allocated_bytes"))
+
+    node = max(node_series(hub), key=allocated)
+    sizes = {key.split('"')[1]: size for key, size in node.items() if key.startswith("roost_memory_buffer_bytes")}
+    sizes["remainder"] = allocated(node) - sum(sizes.values())
+    return {name: int(size) // MIB for name, size in sizes.items() if size >= MIB}
+
+
 def measure(hub: DevHub, options: argparse.Namespace) -> Run:
     # The default would delete readings before they are read back.
     hub.roost("hub", "set", "retention.partition_size=1024GiB")
+    if options.retention:
+        hub.roost("hub", "set", f"retention.age={options.retention}", "--yes")
     if options.keep:
         source = {"path": "temperature", "sensor": options.keep}
         hub.call("PUT", "/measurements/temperature", {"sources": [source], "keep": {"for": "730d"}})
@@ -151,6 +171,7 @@ def measure(hub: DevHub, options: argparse.Namespace) -> Run:
             with suppress(OSError, SystemExit):
                 terms = max(terms, sum_of_terms(hub))
                 report["backlog_mib"] = largest_backlog_mib(hub)
+                report["memory_mib"] = memory_mib(hub)
             run.samples.append(Sample(**report, terms=terms))
             print(run.samples[-1], file=sys.stderr, flush=True)
             if is_last:
@@ -161,7 +182,7 @@ def measure(hub: DevHub, options: argparse.Namespace) -> Run:
             print(hub.roost("measurement", "list"), file=sys.stderr)
             today = time.strftime("%F", time.gmtime())
             print(hub.roost("report", "temperature", "--aggregate=count", "--from", today), file=sys.stderr)
-        if not options.no_read_back:
+        if not options.no_read_back and not options.retention:
             hub.roost("backup", "-", output=load.stdin.fileno())
             run.missing = json.loads(load.communicate()[0])["missing"]
     finally:
@@ -223,6 +244,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--name", default="Roost", help="of the new run, in the table and the chart")
     parser.add_argument("--first-address", default=Roost.first_address)
     parser.add_argument("--keep", metavar="FIELD", help="keep the temperature, with this field as its sensor")
+    parser.add_argument("--retention", metavar="AGE", help="delete older events, and do not read back")
     parser.add_argument("--no-read-back", action="store_true")
     parser.add_argument("--save", type=Path, default=DATA / "sustained.json", help="the nodes' logs go beside it")
     parser.add_argument("--runs", type=Path, nargs="+", default=[], metavar="FILE", help="saved runs to show first")
