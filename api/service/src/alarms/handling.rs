@@ -14,13 +14,13 @@ use roost_model::alarm::{
     ValueCause,
 };
 use roost_model::customer::{Customers, OwnDevices};
+use roost_model::document::RuleOptions;
 use roost_model::page::{PageRange, SortedPage};
 use roost_model::{DeviceId, ErrorCode, Identity, Level, Precondition, Timestamp};
 use roost_partition::operation::HandleAlarms;
 use tokio::time::timeout;
 
 use super::AlarmsExt as _;
-use super::records::alarms_of;
 use crate::customers::CustomersExt as _;
 use crate::error::invalid;
 
@@ -306,4 +306,14 @@ async fn true_start(
     };
     let stored = alarms.iter().find(|it| it.id() == *id);
     Ok(stored.map_or(upgrade, |it| it.since.min(upgrade)))
+}
+
+/// Returns the open alarms of a device and a rule.
+pub(super) async fn alarms_of(
+    hub: &HubClient,
+    device: &DeviceId,
+    rule: &str,
+) -> Result<Vec<AlarmRecord>, HubError> {
+    let read = hub.open_alarms(Some(rule), Some(device), None, RuleOptions::MAX_SENSORS);
+    Ok(read.await?.0)
 }

@@ -16,12 +16,12 @@ use roost_model::alarm::{
     HistoryPosition, PastAlarm,
 };
 use roost_model::customer::{Customers, Ownership};
-use roost_model::document::{AlarmRuleSpec, RuleOptions};
+use roost_model::document::AlarmRuleSpec;
 use roost_model::{DeviceId, ErrorCode, Timestamp};
 use roost_partition::AcknowledgeAlarm;
 
 use super::AlarmsExt as _;
-use super::handling::AlarmHandlingExt as _;
+use super::handling::{AlarmHandlingExt as _, alarms_of};
 use crate::measurements::MeasurementsExt as _;
 
 const DRY_RUN_PERIOD: Duration = Duration::from_secs(24 * 3600);
@@ -189,13 +189,4 @@ pub impl HubClient {
         }
         Ok((result, findings))
     }
-}
-
-pub(super) async fn alarms_of(
-    hub: &HubClient,
-    device: &DeviceId,
-    rule: &str,
-) -> Result<Vec<AlarmRecord>, HubError> {
-    let read = hub.open_alarms(Some(rule), Some(device), None, RuleOptions::MAX_SENSORS);
-    Ok(read.await?.0)
 }

@@ -1,4 +1,3 @@
-
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
 
