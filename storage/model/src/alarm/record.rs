@@ -185,11 +185,11 @@ impl AlarmRecord {
         }
     }
 
-    /// Returns the time of the values that have raised the alarm, or else that at which it was raised.
+    /// Returns the time of the values on which the alarm rests, or else that at which it was raised.
     pub fn began_at(&self) -> Timestamp {
         match &self.cause {
-            AlarmCause::Value(cause) => cause.message_at,
-            AlarmCause::Silence { .. } | AlarmCause::SilentField { .. } => self.since,
+            AlarmCause::Value(_) | AlarmCause::SilentField { .. } => self.message_at(),
+            AlarmCause::Silence { .. } => self.since,
         }
     }
 

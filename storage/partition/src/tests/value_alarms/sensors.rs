@@ -170,6 +170,30 @@ fn a_field_that_stops_raises_an_alarm_also_after_a_failover() {
 }
 
 #[test]
+fn after_a_handover_only_the_sensors_that_have_sent_since_can_fall_silent() {
+    for has_new_leader in [false, true] {
+        let mut leader = start("", 0, |spec| {
+            spec.trigger = AlarmTrigger::Silence(MINUTE);
+            spec.options.field = "t".to_owned();
+            spec.options.per = "$body.id".to_owned();
+        });
+        set_tags(&mut leader, "a", r#"{"customer": "first"}"#);
+        send(&mut leader, json!([{"id": 1, "t": 4}, {"id": 2, "t": 4}]));
+        leader.wait(10);
+        set_tags(&mut leader, "a", r#"{"customer": "second"}"#);
+        if has_new_leader {
+            leader.begin_term();
+        }
+        leader.wait(1);
+        send(&mut leader, json!([{"id": 2, "t": 4}]));
+        for _ in 0..10 {
+            leader.wait(40);
+        }
+        assert_eq!(leader.summary(), ["2 raised"]);
+    }
+}
+
+#[test]
 fn a_changed_rule_keeps_an_alarm_that_still_holds_and_raises_others_on_request() {
     let mut leader = start(TOO_WARM, 0, |_| ());
     leader.send("b", 7);
