@@ -16,7 +16,7 @@ use roost_model::telemetry::{
     OpenAlarms, SensorRow,
 };
 use roost_model::twin::{TwinSection, ValueRef};
-use roost_model::{DeviceId, Identity, Record, SequenceNumber, Timestamp};
+use roost_model::{DeviceId, Identity, Record, Timestamp};
 use serde_json::Value as Json;
 
 use self::row::{Cell, Column, Row};
@@ -87,12 +87,12 @@ impl FleetTable {
             }
         }
         let fields = &columns[..query.fields.len()];
-        let former = values.former_messages(reader, &selection, fields, &self.definitions)?;
+        let own = values.own_rows(reader, &selection, fields, &self.definitions)?;
         page.rows = Self::rows(
             values,
             query,
             &columns,
-            (&selection, &former),
+            (&selection, &own),
             &count_alarms(reader, query)?,
         );
         add_labels(reader, &mut page.rows)?;
@@ -217,28 +217,26 @@ impl FleetTable {
         Ok(true)
     }
 
-    /// Returns a row for each sensor that has a reading, and one for each device without any. The fields of the
-    /// `former` messages are left out.
+    /// Returns a row for each sensor that has a reading, and one for each device without any.
     fn rows(
         values: &LatestCache,
         query: &FleetQuery,
         columns: &[usize],
-        (selection, former): (&Selection, &BTreeSet<SequenceNumber>),
+        (selection, own): (&Selection, &BTreeMap<DeviceId, Row>),
         alarms: &AlarmCounts,
     ) -> SortedPage<SensorRow> {
         let measurements = &columns[query.fields.len()..];
         let is_current = |member: &Member, cell: &Cell| {
-            member.shows(cell.generation, cell.arrived_at)
-                && cell.time.min(cell.created_at) >= member.visible_since
+            member.shows(cell.generation, cell.arrived_at) && cell.time >= member.visible_since
         };
+        let row_of = |member: &Member| own.get(&member.id).or_else(|| values.row(&member.id));
         let cell = |member: &Member, sensor: &str, index: usize| {
-            let (row, column) = (values.row(&member.id)?, *columns.get(index)?);
-            let found = match index < query.fields.len() {
-                true => row
-                    .cell("", column)
-                    .filter(|it| !former.contains(&it.sequence)),
-                false => row.cell(sensor, column),
+            let sensor = if index < query.fields.len() {
+                ""
+            } else {
+                sensor
             };
+            let found = row_of(member)?.cell(sensor, *columns.get(index)?);
             found.filter(|cell| is_current(member, cell))
         };
         let last_message_at = |member: &Member| {
@@ -254,7 +252,7 @@ impl FleetTable {
         for member in selection.members.values() {
             sensors.clear();
             if !measurements.is_empty() {
-                let cells = values.row(&member.id).map_or(&[][..], Row::cells).iter();
+                let cells = row_of(member).map_or(&[][..], Row::cells).iter();
                 let readings =
                     cells.filter(|it| measurements.contains(&it.column) && is_current(member, it));
                 sensors.extend(readings.map(|cell| &*cell.sensor));
@@ -283,10 +281,9 @@ impl FleetTable {
             }
         }
         page.map(|(member, sensor, alarms)| {
-            let cached = values.row(&member.id);
-            let values = (0..columns.len()).map(|index| {
-                Some(cached?.to_value(cell(member, sensor, index)?, member.visible_since))
-            });
+            let cached = row_of(member);
+            let values = (0..columns.len())
+                .map(|index| Some(cached?.to_value(cell(member, sensor, index)?)));
             let row = FleetRow {
                 device: member.id.clone(),
                 last_message_at: last_message_at(member),

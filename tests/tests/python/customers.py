@@ -332,6 +332,10 @@ class Customers(unittest.TestCase):
         self.assertIn("7654", str(self.hub.call("GET", report)))
         send("iothub-creation-time-utc", time.time() + 1, w=21)
         self.assertEqual(successor.call("GET", report)["rows"][-1]["max"], 21)
+        send("iothub-creation-time-utc", time.time() + 1, secret=822.5, w=823.5)
+        send("iothub-creation-time-utc", time.time() - 60, secret=7654.5, w=7654.5)
+        shown = str(successor.call("GET", table))
+        self.assertEqual([it in shown for it in ("822.5", "823.5", "7654")], [True, True, False], shown)
 
         # A clock that is not set says nothing about the handover.
         for created, value in ((time.time() + 1, 61), (0, 62)):

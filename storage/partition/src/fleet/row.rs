@@ -49,11 +49,9 @@ pub(super) struct Cell {
 }
 
 impl Row {
-    /// Returns the value of one of the row's cells, with a newer invalid reading unless that was created before `since`.
-    pub(super) fn to_value(&self, cell: &Cell, since: Timestamp) -> FleetValue {
-        let invalid = self
-            .cell(&cell.sensor, cell.column + INVALID)
-            .filter(|it| it.created_at >= since);
+    /// Returns the value of one of the row's cells.
+    pub(super) fn to_value(&self, cell: &Cell) -> FleetValue {
+        let invalid = self.cell(&cell.sensor, cell.column + INVALID);
         let newer = invalid.filter(|it| (it.time, it.sequence) > (cell.time, cell.sequence));
         FleetValue {
             invalid: Extension(Vec::from_iter(

@@ -3,7 +3,7 @@
 //! Only a query advances the cache. It reads the events since the last query, newest first, and parses a message only if
 //! it could replace a value. Of a long range it reads only the end, and looks up quiet devices in the index.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};
 
 use roost_model::body::{Decoders, decoded_size};
@@ -19,6 +19,8 @@ use crate::table::identity;
 
 /// The number of columns that all queries together keep in the cache.
 const MAX_COLUMNS: usize = 4 * FleetQuery::MAX_FIELDS;
+/// The search for a customer's own values passes at most this many of a device's buffered messages.
+const MAX_HIDDEN_MESSAGES: u64 = 1000;
 const STEP_EVENTS: u64 = 4096;
 /// A lookup in the index costs about as much as reading this many consecutive events.
 const EVENTS_PER_LOOKUP: u64 = 200;
@@ -202,40 +204,45 @@ impl LatestCache {
         Ok(())
     }
 
-    /// Returns the messages that give these `fields` their values, but have readings from before their device's handover.
-    pub(super) fn former_messages(
+    /// Returns the rows that a customer gets instead of the cached ones: those of the devices whose values have been replaced
+    /// by a message that was buffered before their handover.
+    pub(super) fn own_rows(
         &self,
         reader: &Reader,
         selection: &Selection,
         fields: &[usize],
         definitions: &Definitions,
-    ) -> Result<BTreeSet<SequenceNumber>, PartitionError> {
-        let mut former = BTreeSet::new();
-        let has_times = definitions
-            .measurements
-            .values()
-            .any(Measurement::has_times);
+    ) -> Result<BTreeMap<DeviceId, Row>, PartitionError> {
+        let mut rows = BTreeMap::new();
         for member in selection
             .senders()
-            .filter(|it| has_times && !it.visible_since.is_never())
+            .filter(|it| !it.visible_since.is_never())
         {
-            let cells = fields
-                .iter()
-                .filter_map(|it| self.row(&member.id)?.cell("", *it));
-            for sequence in BTreeSet::from_iter(cells.map(|it| it.sequence)) {
-                let batches = reader.events(sequence, 1, STEP_BYTES)?;
-                let is_own = batches.iter().any(|batch| {
-                    let (at, mut events) = (batch.header.enqueued_at, batch.into_iter().flatten());
-                    events
-                        .find(|it| it.0 == sequence)
-                        .is_some_and(|(_, record)| {
-                            !definitions.has_reading_before(member.visible_since, &record, at)
-                        })
-                });
-                former.extend((!is_own).then_some(sequence));
+            let since = member.visible_since;
+            match self.row(&member.id) {
+                Some(row) if has_former_values(reader, (row, fields), since, definitions)? => {}
+                _ => continue,
             }
+            let (mut row, mut hidden) = (Row::default(), 0);
+            reader.search_messages(
+                &member.id,
+                Timestamp::MAX,
+                self.depth,
+                &mut |sequence, at, record| {
+                    match definitions.part_since(since, record, at) {
+                        Some(part) => row.add((&self.columns, &self.decoders), sequence, at, &part),
+                        None => hidden += 1,
+                    }
+                    if at < since || hidden >= MAX_HIDDEN_MESSAGES || row.is_searched(self.depth) {
+                        ControlFlow::Break(())
+                    } else {
+                        ControlFlow::Continue(())
+                    }
+                },
+            )?;
+            rows.insert(member.id.clone(), row);
         }
-        Ok(former)
+        Ok(rows)
     }
 
     pub(super) fn has_measurements(&self) -> bool {
@@ -247,4 +254,37 @@ impl LatestCache {
     pub(super) fn row(&self, device: &DeviceId) -> Option<&Row> {
         self.rows.get(identity::device_key(device))
     }
+}
+
+/// Returns whether a message that has arrived since a handover has given the row a value from before it.
+fn has_former_values(
+    reader: &Reader,
+    (row, fields): (&Row, &[usize]),
+    since: Timestamp,
+    definitions: &Definitions,
+) -> Result<bool, PartitionError> {
+    let cells = row.cells().iter().filter(|it| it.arrived_at >= since);
+    if cells.clone().any(|it| it.created_at < since) {
+        return Ok(true);
+    }
+    if !definitions
+        .measurements
+        .values()
+        .any(Measurement::has_times)
+    {
+        return Ok(false);
+    }
+    let cells = cells.filter(|it| fields.contains(&it.column));
+    for sequence in BTreeSet::from_iter(cells.map(|it| it.sequence)) {
+        let is_own = reader.events(sequence, 1, STEP_BYTES)?.iter().any(|batch| {
+            let (at, mut events) = (batch.header.enqueued_at, batch.into_iter().flatten());
+            events
+                .find(|it| it.0 == sequence)
+                .is_some_and(|(_, record)| !definitions.has_reading_before(since, &record, at))
+        });
+        if !is_own {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
