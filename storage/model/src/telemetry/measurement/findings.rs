@@ -112,7 +112,7 @@ fn scalars_in<'v>(object: &Place<'_, 'v>) -> Vec<Neighbour<'v>> {
         .take(MAX_MEMBERS);
     let scalars = members.filter(|(_, it)| !it.is_array() && !it.is_object());
     Vec::from_iter(scalars.map(|(key, value)| Neighbour {
-        path: prefix.chars().chain(key.chars().take(128)).collect(),
+        path: format!("{prefix}{key:.128}"),
         key,
         value,
         is_in_array,
@@ -164,13 +164,10 @@ impl Inspection {
         let ids = distant.into_iter().filter(|it| is_id(it.key));
         let is_used = |it: &Neighbour<'_>| {
             [&source.sensor, &source.time].contains(&&it.path)
-                || (source.path.split('[').skip(1)).any(|rest| {
-                    rest.strip_prefix(it.key)
-                        .is_some_and(|it| it.starts_with('='))
-                })
-                || [&source.when, &source.value].iter().any(|formula| {
-                    formula.get().is_some() && formula.as_str().contains(&format!(".{}", it.key))
-                })
+                || source.path.contains(&format!("[{}=", it.key))
+                || [&source.when, &source.value]
+                    .iter()
+                    .any(|formula| formula.as_str().contains(&format!(".{}", it.key)))
         };
         for neighbour in around.into_iter().chain(ids).filter(|it| !is_used(it)) {
             let text =
