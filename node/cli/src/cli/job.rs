@@ -170,9 +170,7 @@ impl JobRef {
         let mut rows = Vec::new();
         let mut token = None;
         loop {
-            let page = client
-                .query::<Value>(&query, PAGE_RECORDS, token.as_deref())
-                .await?;
+            let page = client.query(&query, PAGE_RECORDS, token.as_deref()).await?;
             for record in &page.rows {
                 if self.common.json {
                     outln!("{}", json(record)?)

@@ -70,7 +70,7 @@ impl QueryArgs {
         loop {
             let page_size = (limit - count).min(PAGE_ROWS);
             let page = client
-                .query::<Box<RawValue>>(&text, page_size, continuation.as_deref())
+                .query_as::<Box<RawValue>>(&text, page_size, continuation.as_deref())
                 .await?;
             if self.explain
                 && let Some(plan) = page.plan

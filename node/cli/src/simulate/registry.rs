@@ -79,12 +79,7 @@ pub(super) async fn find_or_create(
 ) -> Result<(DeviceId, SymmetricKey), SimulationError> {
     debug_assert!(!id.as_str().contains('\''));
     let query = format!("SELECT deviceId FROM devices WHERE deviceId = '{id}'");
-    if service
-        .query::<serde_json::Value>(&query, 1, None)
-        .await?
-        .rows
-        .is_empty()
-    {
+    if service.query(&query, 1, None).await?.rows.is_empty() {
         return credential(service, id).await;
     }
     let device = service.identity(&Identity::device(id.clone())).await?;

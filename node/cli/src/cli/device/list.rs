@@ -86,7 +86,7 @@ impl ListArgs {
         loop {
             let page_size = (top + 1 - twins.len()).min(MAX_TOP.into());
             let page = client
-                .query::<serde_json::Value>(&query, page_size, continuation.as_deref())
+                .query(&query, page_size, continuation.as_deref())
                 .await?;
             twins.extend(page.rows.into_iter().map(Device::from));
             continuation = page.continuation;

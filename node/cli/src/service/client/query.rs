@@ -2,7 +2,7 @@
 
 use reqwest::Method;
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{REQUEST_TIMEOUT, ServiceClient};
 use crate::service::ServiceError;
@@ -22,7 +22,17 @@ impl ServiceClient {
     ///
     /// # Errors
     /// The hub is unreachable or rejects the request.
-    pub(crate) async fn query<R: DeserializeOwned>(
+    pub(crate) async fn query(
+        &self,
+        query: &str,
+        limit: usize,
+        continuation: Option<&str>,
+    ) -> Result<QueryPage<Value>, ServiceError> {
+        self.query_as(query, limit, continuation).await
+    }
+
+    /// Like [`Self::query`], with rows of another type.
+    pub(crate) async fn query_as<R: DeserializeOwned>(
         &self,
         query: &str,
         limit: usize,

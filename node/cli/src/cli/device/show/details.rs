@@ -55,7 +55,7 @@ async fn children(client: &ServiceClient, scope: &str) -> String {
     let mut token = None::<String>;
     while names.len() <= MAX_CHILDREN {
         let page = match client
-            .query::<serde_json::Value>(&query, MAX_CHILDREN + 1, token.as_deref())
+            .query(&query, MAX_CHILDREN + 1, token.as_deref())
             .await
         {
             Ok(page) => page,
