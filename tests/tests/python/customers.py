@@ -284,7 +284,7 @@ class Customers(unittest.TestCase):
         self.tag("moved", customerSince="2020-01-01")
         self.assertEqual(count(), 12)
 
-    def test_a_handover_hides_the_readings_that_the_device_has_buffered_and_raises_no_alarm_on_them(self):
+    def test_a_handover_hides_the_readings_that_the_device_has_buffered_and_their_alarms(self):
         self.hub.call("PUT", "/devices/late", {})
         self.hub.call("PUT", "/devices/late/modules/m", {})
         self.tag("late", customer="lender")
@@ -300,13 +300,17 @@ class Customers(unittest.TestCase):
         self.tag("late", customer="borrower")
         borrower = self.caller("borrower")
         self.send("late", t=7654.5, secret=7654.5, at=buffered_at)
+        self.send("late", t=7654.5, u=7654.5, at=buffered_at, ts=buffered_at)
+        self.await_alarms("late", 4)
+        self.assertEqual(borrower.call("GET", "/alarms")["alarms"], [])
         self.assertNotIn("7654", str(self.responses(borrower, READS, "late")))
         self.assertIn("7654", str(self.hub.call("GET", "/devices/late/telemetry")))
 
-        self.send("late", u=7654.5, ts=buffered_at)
-        self.hub.call("POST", "/devices/late/messages/events", {"t": 61, "u": 62, "ts": time.time() + 1})
-        self.await_alarms("late", 4)
-        self.assertNotIn("7654", str(self.alarms("late") + self.alarms("late", "/alarms/history")))
+        for sender in ("late/modules/m", "late"):
+            self.hub.call("POST", f"/devices/{sender}/messages/events", {"t": 61, "u": 62, "ts": time.time() + 1})
+        until("the customer's alarms", lambda: len(borrower.call("GET", "/alarms")["alarms"]) == 4)
+        self.assertNotIn("7654", str(self.responses(borrower, READS, "late")))
+        self.assertEqual(self.alarms("late", "/alarms/history"), [])
         self.assertEqual(borrower.call("GET", "/devices/late/telemetry/latest")["fields"]["t"]["value"], 61)
 
     def test_a_handover_hides_the_messages_that_were_created_before_it(self):
@@ -341,10 +345,21 @@ class Customers(unittest.TestCase):
         for created, value in ((time.time() + 1, 61), (0, 62)):
             send("iothub-creation-time-utc", created, t=value)
             self.assertEqual(successor.call("GET", "/devices/stamped/telemetry/latest")["fields"]["t"]["value"], value)
-        until("an alarm", lambda: self.alarms("stamped"))
-        self.assertNotIn("7654", str(self.alarms("stamped") + self.alarms("stamped", "/alarms/history")))
+        until("an alarm", lambda: successor.call("GET", "/alarms")["alarms"])
+        send("iothub-creation-time-utc", time.time() - 60, t=7654.5)
+        self.assertNotIn("7654", str(self.responses(successor, READS, "stamped")))
 
-    def test_a_batch_that_straddles_a_handover_raises_alarms_only_on_its_later_values(self):
+    def test_a_device_whose_clock_is_years_behind_still_raises_and_clears_alarms_after_a_handover(self):
+        self.hub.call("PUT", "/devices/slow", {})
+        self.tag("slow", customer="before")
+        self.tag("slow", customer="after")
+        for value, count in ((7654.5, 1), (20, 0)):
+            header = {"iothub-creation-time-utc": "2016-02-11T16:28:00Z"}
+            self.hub.call("POST", "/devices/slow/messages/events", {"t": value}, **header)
+            self.await_alarms("slow", count)
+            self.assertNotRegex(str(self.responses(self.caller("after"), READS, "slow")), "7654|'rule': 'hot'")
+
+    def test_a_batch_that_straddles_a_handover_shows_the_customer_only_its_later_readings(self):
         self.hub.call("PUT", "/devices/straddling", {})
         self.tag("straddling", customer="first-owner")
         self.hub.call("PUT", "/measurements/v", {"sources": [{"path": "log[*].v", "time": "at"}]})
@@ -358,10 +373,12 @@ class Customers(unittest.TestCase):
         log = [{"at": time.time() - 60, "v": 7654.5}, {"at": time.time() + 1, "v": 61}]
         body = {"log": log, "t": 7654.5, "at": log[0]["at"]}
         self.hub.call("POST", "/devices/straddling/messages/events", body)
-        self.await_alarms("straddling", 2)
-        alarms = self.caller("next-owner").call("GET", "/alarms?latest=true")["alarms"]
-        self.assertEqual(sorted(it["rule"] for it in alarms), ["any", "measured"])
-        self.assertNotIn("7654", str(alarms))
+        self.await_alarms("straddling", 4)
+        customer = self.caller("next-owner")
+        self.assertEqual(customer.call("GET", "/alarms?latest=true")["alarms"], [])
+        table = customer.call("GET", "/fleet/values?field=t&measurement=v")
+        self.assertNotIn("7654", str(table))
+        self.assertIn("'value': 61", str(table))
 
     def test_a_handover_makes_the_queued_messages_expire_and_another_change_does_not(self):
         def send(caller):

@@ -102,7 +102,7 @@ impl ServeAtLeader for ListUrgentAlarmsByPrefix {
                 .urgent_alarms(&request.filter, &prefix, &request.range)?
                 .map(|alarm| (alarm, None));
             for survey in surveys.iter().filter(|_| request.with_latest_values) {
-                survey.add_latest_values(&mut page)?;
+                survey.add_latest_values(&mut page, !request.filter.customers.is_empty())?;
             }
             if let Some(customers) = request
                 .filter

@@ -58,6 +58,8 @@ pub struct Verdict {
     pub source: Option<u32>,
     /// The sensor's own time.
     pub time: Option<Timestamp>,
+    /// The time of the device's handover, if the item is dated before it.
+    pub buffered_before: Option<Timestamp>,
     pub fault: Option<Fault>,
 }
 
@@ -237,20 +239,23 @@ impl ValueConditions {
         twin: &Json,
         visit: &mut dyn FnMut(&Item<'_, '_>, Verdict),
     ) {
+        let visit = &mut |item: &Item<'_, '_>, mut verdict: Verdict| {
+            verdict.buffered_before = reading.buffered_before(verdict.time);
+            visit(item, verdict);
+        };
         if let Some(measurement) = &self.measurement {
             return self.judge_readings(reading, twin, measurement, visit);
         }
-        let is_recent = |it: &Verdict| it.time.is_none_or(|time| time >= reading.since);
         if !self.tests_every_item {
             let item = Item::whole(reading);
-            if let Some(verdict) = self.verdict(&item, twin).filter(is_recent) {
+            if let Some(verdict) = self.verdict(&item, twin) {
                 visit(&item, verdict);
             }
             return;
         }
         let items = Item::all_of(reading, self.tested_inputs(), self.inputs());
         let mut verdicts = Vec::from_iter(items.into_iter().filter_map(|item| {
-            let verdict = self.verdict(&item, twin).filter(is_recent)?;
+            let verdict = self.verdict(&item, twin)?;
             Some((verdict.time, item, verdict))
         }));
         verdicts.sort_by_key(|(time, ..)| time.unwrap_or(Timestamp::MAX));

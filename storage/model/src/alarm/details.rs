@@ -45,6 +45,8 @@ pub enum AlarmField {
     Unit(String),
     /// The time of its event, if that was much later than its start.
     AnnouncedAt(Timestamp),
+    /// The alarm rests only on values that are dated before the handover at this time.
+    BufferedBefore(Timestamp),
 }
 
 /// The digests of the topics, modules and components that keep an alarm open, each with its alternatives of `raiseWhen`
@@ -105,12 +107,20 @@ impl AlarmDetails {
         }
     }
 
+    /// See [`AlarmField::BufferedBefore`].
+    pub fn buffered_before(&self) -> Option<Timestamp> {
+        self.extension.0.iter().find_map(|it| match it {
+            AlarmField::BufferedBefore(handover) => Some(*handover),
+            _ => None,
+        })
+    }
+
     pub fn set_sources(&mut self, sources: &AlarmSources) {
         let earlier = std::mem::replace(&mut self.extension, sources.to_extension());
         let kept = earlier
             .0
             .into_iter()
-            .filter(|it| matches!(it, AlarmField::AnnouncedAt(_)));
+            .filter(|it| !matches!(it, AlarmField::Sources(_) | AlarmField::Unit(_)));
         self.extension.0.extend(kept);
     }
 }

@@ -44,7 +44,10 @@ pub struct Reading<'a> {
     decoders: &'a Decoders,
     pub(super) enqueued_at: Timestamp,
     /// Readings with an earlier time are left out.
-    pub(super) since: Timestamp,
+    since: Timestamp,
+    /// The device's last handover, and whether the message has something from before it.
+    handover: Timestamp,
+    is_buffered: bool,
     /// Whether it is a gateway's notice.
     pub(super) is_notice: bool,
     /// The members of the body that the rules read, if they were parsed in advance.
@@ -120,6 +123,8 @@ impl MessageReader {
             is_notice: payload.is_notice(),
             enqueued_at,
             since: Timestamp::NEVER,
+            handover: Timestamp::NEVER,
+            is_buffered: false,
             is_simple: is_simple && members.is_some(),
             members,
             message: OnceCell::new(),
@@ -135,6 +140,21 @@ impl<'a> Reading<'a> {
     #[must_use]
     pub fn taken_since(self, since: Timestamp) -> Self {
         Self { since, ..self }
+    }
+
+    /// Sets the time of the device's handover, and whether the message has something from before it.
+    #[must_use]
+    pub fn with_handover(self, handover: Timestamp, is_buffered: bool) -> Self {
+        Self {
+            handover,
+            is_buffered,
+            ..self
+        }
+    }
+
+    /// Returns the time of the handover, if the message or an item with this time precedes it.
+    pub(super) fn buffered_before(&self, time: Option<Timestamp>) -> Option<Timestamp> {
+        (self.is_buffered || time.is_some_and(|it| it < self.handover)).then_some(self.handover)
     }
 
     /// Returns the message's first fields, as a condition would write them.

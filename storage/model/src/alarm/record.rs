@@ -196,7 +196,11 @@ impl AlarmRecord {
     /// Returns an open alarm as the customer who has a device with this id may see it. The upgrade to 0.8 ends no alarm, and
     /// the time before it may be an earlier customer's. So an older alarm appears to have begun at the upgrade.
     pub fn open_for(mut self, owner: &Ownership) -> Option<Self> {
-        if self.generation != owner.generation {
+        let is_buffered = self
+            .details
+            .buffered_before()
+            .is_some_and(|it| it <= owner.since);
+        if self.generation != owner.generation || is_buffered {
             return None;
         }
         if self.began_at() >= owner.since {
@@ -214,6 +218,18 @@ impl AlarmRecord {
             *earlier = Acknowledgement::new("the operator", start);
         }
         owner.is_since_upgrade.then_some(self)
+    }
+
+    /// Replaces the values from before a handover by later ones, so that the new customer sees the alarm.
+    pub fn confirm(&mut self, values: AlarmValues) {
+        if let AlarmCause::Value(cause) = &mut self.cause {
+            cause.values = values;
+        }
+        self.details.sensor_time = None;
+        self.details
+            .extension
+            .0
+            .retain(|it| !matches!(it, AlarmField::BufferedBefore(_)));
     }
 
     /// Returns the fields that an [`Alarm`] has. An alarm on values gets a `silent_for` of zero.

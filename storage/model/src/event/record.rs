@@ -262,12 +262,6 @@ impl Record {
         Self::of_edited(raw)
     }
 
-    /// Returns a copy with another body, or `None` if the content is invalid.
-    pub(crate) fn with_body(&self, body: &[u8]) -> Option<Self> {
-        let start = self.raw.len() - self.visit_properties(|_| ()).ok()?.len();
-        Self::of_edited([&self.raw[..start], body].concat())
-    }
-
     /// Corrects the length at the start of a record's bytes.
     fn of_edited(mut raw: Vec<u8>) -> Option<Self> {
         let length = u32::try_from(raw.len() - PREFIX_LEN).ok()?;

@@ -167,6 +167,13 @@ impl Row {
         self.cells.shrink_to_fit();
     }
 
+    /// Removes the values of fields that a message has set.
+    pub(super) fn remove_fields(&mut self, columns: &[Column], sequence: SequenceNumber) {
+        let is_field = |cell: &Cell| matches!(columns.get(cell.column), Some(Column::Field(_)));
+        self.cells
+            .retain(|it| it.sequence != sequence || !is_field(it));
+    }
+
     /// At the limit of sensors, a column drops the one that it has not heard from for longest.
     fn insert(&mut self, cell: Cell) {
         self.last_message_at = self.last_message_at.max(cell.arrived_at);

@@ -229,9 +229,13 @@ impl LatestCache {
                 Timestamp::MAX,
                 self.depth,
                 &mut |sequence, at, record| {
-                    match definitions.part_since(since, record, at) {
-                        Some(part) => row.add((&self.columns, &self.decoders), sequence, at, &part),
-                        None => hidden += 1,
+                    if record.predates(since, at) {
+                        hidden += 1;
+                    } else {
+                        row.add((&self.columns, &self.decoders), sequence, at, record);
+                        if definitions.has_reading_before(since, record, at) {
+                            row.remove_fields(&self.columns, sequence);
+                        }
                     }
                     if at < since || hidden >= MAX_HIDDEN_MESSAGES || row.is_searched(self.depth) {
                         ControlFlow::Break(())

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use roost_model::alarm::{
-    AlarmCause, AlarmId, AlarmMutes, AlarmProgress, AlarmRecord, AlarmSources, ClearReason,
-    Severity,
+    AlarmCause, AlarmId, AlarmMutes, AlarmProgress, AlarmRecord, AlarmSources, AlarmValues,
+    ClearReason, Severity,
 };
 use roost_model::customer::handed_over_at;
 use roost_model::document::RuleGroup;
@@ -93,6 +93,8 @@ pub(crate) enum AlarmUpdate {
     },
     /// Since level 11.
     Sources(AlarmSources),
+    /// See [`AlarmRecord::confirm`]. Since level 11.
+    Confirm(AlarmValues),
 }
 
 impl AlarmEvaluation {
@@ -204,7 +206,7 @@ impl AlarmUpdate {
             [Keyspace::PendingAlarm, Keyspace::Alarm].map(|keyspace| id.key(keyspace));
         let key = match self {
             Self::Cancel | Self::Raise { .. } => pending,
-            Self::Progress(_) | Self::Revise { .. } | Self::Sources(_)
+            Self::Progress(_) | Self::Revise { .. } | Self::Sources(_) | Self::Confirm(_)
                 if context.alarm(&pending)?.is_some() =>
             {
                 pending
@@ -242,6 +244,10 @@ impl AlarmUpdate {
             }
             Self::Progress(progress) => {
                 record.details.progress = progress;
+                context.put_alarm(&key, &record);
+            }
+            Self::Confirm(values) => {
+                record.confirm(values);
                 context.put_alarm(&key, &record);
             }
             Self::Sources(sources) => {

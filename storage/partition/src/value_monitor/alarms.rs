@@ -133,6 +133,7 @@ impl Alarms {
                     let mut verdict = verdict.clone();
                     record_source(&mut sources, &mut verdict, alarm.needs_clear_condition());
                     alarm.receive(&verdict, arrival.at);
+                    alarm.confirm(&verdict, cause);
                     if starts && alarm.phase.is_none() {
                         alarm.start(&verdict, cause(), &sources, arrival);
                     } else if alarm.phase.is_some() && sources != before {

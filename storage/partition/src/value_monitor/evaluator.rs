@@ -153,6 +153,7 @@ impl Evaluator {
         if device.rules.is_empty() || !device.has_sent(record, at) {
             return Ok(());
         }
+        let device = device.sending(&self.rules, record, at);
         let message = StoredMessage {
             reader: &self.reader,
             rules: &self.rules,
@@ -161,11 +162,10 @@ impl Evaluator {
             sequence,
             at,
         };
-        let since = device.handed_over_at;
-        let Some(part) = self.rules.definitions.part_since(since, record, at) else {
-            return Ok(());
-        };
-        let mut reading = self.messages.read(&part, at).taken_since(since);
+        let mut reading = self
+            .messages
+            .read(record, at)
+            .with_handover(device.handed_over_at, device.is_buffered);
         if self.rules.has_windows() {
             let mut windows = self.windows.lock();
             let states = windows.add(&message, &reading)?;

@@ -28,6 +28,8 @@ const MAX_SLOTS: usize = 16 * RuleOptions::MAX_SENSORS;
 pub(super) struct Latest {
     /// The values in the newest message with the rule's fields.
     pub(super) newest: ValueCause,
+    /// Whether they are from before a handover.
+    pub(super) is_buffered: bool,
     /// The fault of that message.
     pub(super) fault: Option<Fault>,
     /// The newest message that is true, unless later ones contradict it. The verdict has all branches that still hold.
@@ -173,11 +175,11 @@ impl Evaluator {
         let device = self
             .senders
             .device(identity::device_part(record.identity_key()))?;
-        let since = device.handed_over_at;
-        let Some(part) = self.rules.definitions.part_since(since, record, at) else {
-            return Ok(());
-        };
-        let mut reading = self.messages.read(&part, at).taken_since(since);
+        let device = device.sending(&self.rules, record, at);
+        let mut reading = self
+            .messages
+            .read(record, at)
+            .with_handover(device.handed_over_at, device.is_buffered);
         if self.rules.has_windows() {
             let message = StoredMessage {
                 reader: &self.reader,
@@ -249,6 +251,7 @@ impl LastMessages {
         }
         let latest = self.slots.entry(slot).or_insert_with(|| Latest {
             newest: cause.clone(),
+            is_buffered: verdict.buffered_before.is_some(),
             fault: verdict.fault.take(),
             raising: None,
             decided: 0,

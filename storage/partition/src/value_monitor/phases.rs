@@ -43,6 +43,8 @@ pub(super) struct Phases {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Phase {
     pub(super) is_raised: bool,
+    /// Whether it rests only on values from before a handover.
+    pub(super) is_buffered: bool,
     /// When the phase began.
     pub(super) since: Timestamp,
     /// As it is stored.
@@ -74,6 +76,7 @@ impl Phase {
         let details = &record.details;
         Self {
             is_raised,
+            is_buffered: details.buffered_before().is_some(),
             since: if is_raised {
                 record.since
             } else {

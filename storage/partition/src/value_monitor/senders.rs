@@ -40,6 +40,8 @@ pub(super) struct Senders {
 pub(super) struct Device {
     pub(super) created: Creation,
     pub(super) handed_over_at: Timestamp,
+    /// Whether the [present message](Self::sending) has something from before the handover.
+    pub(super) is_buffered: bool,
     /// The rules whose target condition it meets.
     pub(super) rules: RuleSet,
 }
@@ -51,13 +53,29 @@ impl Device {
         Self {
             created: row.creation(),
             handed_over_at: rules.handed_over_at(row),
+            is_buffered: false,
             rules: matched.map(|(index, _)| index).collect(),
         }
     }
 
-    /// Returns a value that changes when the device is created again or handed over.
-    pub(super) fn origin(self) -> (Generation, Timestamp) {
-        (self.created.generation, self.handed_over_at)
+    /// Returns the device as the sender of this message.
+    pub(super) fn sending(self, rules: &Rules, record: &Record, at: Timestamp) -> Self {
+        Self {
+            is_buffered: rules
+                .definitions
+                .has_reading_before(self.handed_over_at, record, at),
+            ..self
+        }
+    }
+
+    /// Returns a value that changes when the device is created again or handed over, and at the end of the messages that it
+    /// has buffered before that. A window has the readings of one origin.
+    pub(super) fn origin(self) -> (Generation, Timestamp, bool) {
+        (
+            self.created.generation,
+            self.handed_over_at,
+            self.is_buffered,
+        )
     }
 
     pub(super) fn is_target_of(self, rule: RuleIndex) -> bool {

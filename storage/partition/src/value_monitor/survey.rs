@@ -210,10 +210,11 @@ impl RuleSurvey {
         Ok(())
     }
 
-    /// Finds the newest values of each alarm's sensor.
+    /// Finds the newest values of each alarm's sensor. A customer gets none that are from before a handover.
     pub fn add_latest_values(
         &self,
         page: &mut SortedPage<(AlarmRecord, Option<ValueCause>)>,
+        is_for_customer: bool,
     ) -> Result<(), PartitionError> {
         if self.is_filling() {
             return Ok(());
@@ -240,6 +241,7 @@ impl RuleSurvey {
                 *values = found
                     .slots
                     .remove(&Slot::new(index, &alarm.details.sensor))
+                    .filter(|latest| !(is_for_customer && latest.is_buffered))
                     .map(|latest| latest.newest);
             }
         }

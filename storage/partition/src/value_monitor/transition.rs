@@ -73,6 +73,9 @@ impl Transition<'_> {
         extension
             .0
             .extend(unit.map(|it| AlarmField::Unit(it.to_owned())));
+        extension
+            .0
+            .extend(verdict.buffered_before.map(AlarmField::BufferedBefore));
         let alarm = Box::new(AlarmRecord {
             device: self.device.clone(),
             generation,
@@ -143,6 +146,19 @@ impl Transition<'_> {
             self.end(ClearReason::ConditionCleared, at);
         } else {
             self.store(progress);
+        }
+    }
+
+    /// Shows the new customer an alarm that rests on values from before the handover, if this later item meets the condition too.
+    pub(super) fn confirm(&mut self, verdict: &Verdict, cause: &dyn Fn() -> ValueCause) {
+        let is_confirmed = verdict.true_branches != 0 && verdict.buffered_before.is_none();
+        if let Some(phase) = self
+            .phase
+            .as_mut()
+            .filter(|it| it.is_buffered && is_confirmed)
+        {
+            phase.is_buffered = false;
+            self.update(AlarmUpdate::Confirm(cause().values));
         }
     }
 

@@ -44,7 +44,7 @@ pub(super) struct Window {
 
 #[derive(Debug, Default)]
 struct DeviceWindow {
-    origin: (Generation, Timestamp),
+    origin: (Generation, Timestamp, bool),
     /// Replaces that of the window, once earlier messages were searched.
     searched_since: Option<Timestamp>,
     /// That of the window when the device was added.
@@ -264,6 +264,11 @@ fn earlier_readings(
     let StoredMessage { reader, device, .. } = *message;
     let id = identity::parse_key(message.record.identity_key())?.device;
     let mut messages = message.rules.message_reader();
+    let since = if device.is_buffered {
+        Timestamp::NEVER
+    } else {
+        device.handed_over_at
+    };
     let (mut found, mut count, mut outdated) = (Vec::new(), 0, 0);
     reader.search_messages(
         &id,
@@ -279,15 +284,8 @@ fn earlier_readings(
             if is_enough || at < missing.start || !device.has_sent(record, at) {
                 return ControlFlow::Break(());
             }
-            let since = device.handed_over_at;
-            let readings = match message.rules.definitions.part_since(since, record, at) {
-                Some(part) => messages
-                    .read(&part, at)
-                    .taken_since(since)
-                    .readings_of(measurement)
-                    .to_vec(),
-                None => Vec::new(),
-            };
+            let reading = messages.read(record, at).taken_since(since);
+            let readings = reading.readings_of(measurement).to_vec();
             let is_outdated = readings.last().is_some_and(|it| it.time < missing.start);
             outdated += usize::from(is_outdated && at < missing.end);
             count += readings.len();

@@ -63,11 +63,6 @@ impl<'p, 'v> Place<'p, 'v> {
 
     /// Returns the string, number or boolean at `path` in the innermost scope that has one.
     pub(super) fn look_up(&self, path: &str) -> Option<&'v Value> {
-        self.look_up_with_scope(path).map(|(_, value)| value)
-    }
-
-    /// Like [`Self::look_up`], and first returns that scope.
-    pub(super) fn look_up_with_scope(&self, path: &str) -> Option<(&'v Value, &'v Value)> {
         let mut scopes = self
             .outwards()
             .filter(|it| it.is_scope() && !path.is_empty());
@@ -78,7 +73,7 @@ impl<'p, 'v> Place<'p, 'v> {
                     found = Some(it.value);
                 }
             });
-            Some((scope.value, found.filter(|value| !value.is_null())?))
+            found.filter(|value| !value.is_null())
         })
     }
 }

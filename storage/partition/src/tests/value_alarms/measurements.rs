@@ -289,7 +289,11 @@ fn the_latest_values_of_a_rule_with_times_are_those_of_the_newest_reading() {
         limit: 1,
     });
     page.push(vec![0], (leader.open().remove(0), None));
-    leader.values.survey().add_latest_values(&mut page).unwrap();
+    leader
+        .values
+        .survey()
+        .add_latest_values(&mut page, false)
+        .unwrap();
     let latest = page.items.remove(0).1.1.unwrap();
     assert_eq!(latest.values.to_json()["$body.t"], 12);
 }

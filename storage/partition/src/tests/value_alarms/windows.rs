@@ -219,6 +219,36 @@ fn a_handover_ends_the_alarm_and_empties_the_window_also_for_a_new_leader() {
 }
 
 #[test]
+fn readings_dated_before_a_handover_raise_an_alarm_that_later_ones_confirm_without_them() {
+    for has_new_leader in [false, true] {
+        let mut leader = leader_with(WARM);
+        set_tags(&mut leader, "a", r#"{"customer": "first"}"#);
+        set_tags(&mut leader, "a", r#"{"customer": "second"}"#);
+        for value in [20.0, 900.0] {
+            leader.wait(60);
+            leader.send_body("a", &reading(&leader, value, 300).to_string());
+            leader.run();
+        }
+        assert_eq!(
+            leader.events()[0]["values"],
+            json!({"avg('t', '12m')": 460})
+        );
+        assert!(leader.open()[0].details.buffered_before().is_some());
+        if has_new_leader {
+            leader.begin_term();
+        }
+        send_each_minute(&mut leader, &[60.0]);
+        let alarm = &leader.open()[0];
+        assert_eq!(alarm.details.buffered_before(), None);
+        assert_eq!(
+            alarm.to_json(None)["values"],
+            json!({"avg('t', '12m')": 60})
+        );
+        assert_eq!(leader.summary(), ["s raised"]);
+    }
+}
+
+#[test]
 fn a_wrong_time_of_handover_stops_no_alarm() {
     for since in ["2099-01-01", "soon"] {
         let mut leader = leader_with(WARM);
