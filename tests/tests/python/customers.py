@@ -301,14 +301,15 @@ class Customers(unittest.TestCase):
         borrower = self.caller("borrower")
         self.send("late", t=7654.5, secret=7654.5, at=buffered_at)
         self.send("late", t=7654.5, u=7654.5, at=buffered_at, ts=buffered_at)
-        self.await_alarms("late", 4)
+        # The rules on the measurement raise an alarm for the module too.
+        self.await_alarms("late", 6)
         self.assertEqual(borrower.call("GET", "/alarms")["alarms"], [])
         self.assertNotIn("7654", str(self.responses(borrower, READS, "late")))
         self.assertIn("7654", str(self.hub.call("GET", "/devices/late/telemetry")))
 
         for sender in ("late/modules/m", "late"):
             self.hub.call("POST", f"/devices/{sender}/messages/events", {"t": 61, "u": 62, "ts": time.time() + 1})
-        until("the customer's alarms", lambda: len(borrower.call("GET", "/alarms")["alarms"]) == 4)
+        until("the customer's alarms", lambda: len(borrower.call("GET", "/alarms")["alarms"]) == 6)
         self.assertNotIn("7654", str(self.responses(borrower, READS, "late")))
         self.assertEqual(self.alarms("late", "/alarms/history"), [])
         self.assertEqual(borrower.call("GET", "/devices/late/telemetry/latest")["fields"]["t"]["value"], 61)
@@ -373,7 +374,8 @@ class Customers(unittest.TestCase):
         log = [{"at": time.time() - 60, "v": 7654.5}, {"at": time.time() + 1, "v": 61}]
         body = {"log": log, "t": 7654.5, "at": log[0]["at"]}
         self.hub.call("POST", "/devices/straddling/messages/events", body)
-        self.await_alarms("straddling", 4)
+        self.await_alarms("straddling", 5)
+        self.assertEqual({it["rule"] for it in self.alarms("straddling")}, {*rules, "measured", "hot"})
         customer = self.caller("next-owner")
         self.assertEqual(customer.call("GET", "/alarms?latest=true")["alarms"], [])
         table = customer.call("GET", "/fleet/values?field=t&measurement=v")
