@@ -303,7 +303,11 @@ class Customers(unittest.TestCase):
         self.send("late", t=7654.5, u=7654.5, at=buffered_at, ts=buffered_at)
         # The rules on the measurement raise an alarm for the module too.
         self.await_alarms("late", 6)
+        self.tag("late", customerSince=datetime.fromtimestamp(buffered_at + 1, UTC).isoformat())
         self.assertEqual(borrower.call("GET", "/alarms")["alarms"], [])
+        for action in ("acknowledge", "notes", "clear"):
+            hidden = {"alarms": [{"deviceId": "late", "rule": "field"}], "note": "mine"}
+            self.assertEqual(borrower.call("POST", f"/alarms/{action}", hidden)["done"], 0)
         self.assertNotIn("7654", str(self.responses(borrower, READS, "late")))
         self.assertIn("7654", str(self.hub.call("GET", "/devices/late/telemetry")))
 

@@ -2,6 +2,7 @@
 //!
 //! All methods that ask a leader or change something fail with 503001 when a partition has no leader.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use roost_model::alarm::{
     AlarmAction, AlarmFilter, AlarmId, AlarmMute, AlarmMutes, AlarmNote, AlarmRecord, AlarmRefusal,
     ValueCause,
 };
-use roost_model::customer::{Customers, OwnDevices};
+use roost_model::customer::{Customers, OwnDevices, Ownership};
 use roost_model::document::RuleOptions;
 use roost_model::page::{PageRange, SortedPage};
 use roost_model::{DeviceId, ErrorCode, Identity, Level, Precondition, Timestamp};
@@ -112,17 +113,19 @@ pub impl HubClient {
             own = self.own_devices(customers, devices).await?;
         }
         let (mut groups, mut refused) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
-        for (id, mut since) in alarms {
-            let by = match own.get(&id.device) {
-                Some(owner) => {
-                    if owner.is_since_upgrade && since == Some(owner.since) {
-                        since = Some(true_start(self, &id, owner.since).await?);
-                    }
-                    Customers::from(owner).attribute(by)
-                }
-                None if customers.is_none() => by.to_owned(),
-                None => {
-                    refused.push((id, AlarmRefusal::NotOpen));
+        let mut stored = BTreeMap::new();
+        for (id, since) in alarms {
+            let checked = match own.get(&id.device) {
+                Some(owner) => check_visible(self, (&id, since), owner, &mut stored)
+                    .await?
+                    .map(|since| (Customers::from(owner).attribute(by), since)),
+                None if customers.is_none() => Ok((by.to_owned(), since)),
+                None => Err(AlarmRefusal::NotOpen),
+            };
+            let (by, since) = match checked {
+                Ok(checked) => checked,
+                Err(refusal) => {
+                    refused.push((id, refusal));
                     continue;
                 }
             };
@@ -293,19 +296,35 @@ async fn change_mutes(
     Ok(Box::pin(update).await?.unwrap_or_default().last_id)
 }
 
-/// Returns the start of the alarm that appears to a customer to have begun at the upgrade.
-async fn true_start(
+/// Checks that a customer sees an alarm with this start, and returns its true start. `stored` caches the open alarms of each
+/// device and rule.
+async fn check_visible(
     hub: &HubClient,
-    id: &AlarmId,
-    upgrade: Timestamp,
-) -> Result<Timestamp, HubError> {
-    let alarms = match alarms_of(hub, &id.device, &id.rule).await {
-        // Customers do not learn which rules exist.
-        Err(error) if error.code() == ErrorCode::GenericNotFound => Vec::new(),
-        other => other?,
+    (id, since): (&AlarmId, Option<Timestamp>),
+    owner: &Ownership,
+    stored: &mut BTreeMap<(DeviceId, String), Vec<AlarmRecord>>,
+) -> Result<Result<Option<Timestamp>, AlarmRefusal>, HubError> {
+    if owner.since.is_never() {
+        return Ok(Ok(since));
+    }
+    let alarms = match stored.entry((id.device.clone(), id.rule.clone())) {
+        Entry::Occupied(entry) => entry.into_mut(),
+        Entry::Vacant(entry) => entry.insert(match alarms_of(hub, &id.device, &id.rule).await {
+            // Customers do not learn which rules exist.
+            Err(error) if error.code() == ErrorCode::GenericNotFound => Vec::new(),
+            other => other?,
+        }),
     };
-    let stored = alarms.iter().find(|it| it.id() == *id);
-    Ok(stored.map_or(upgrade, |it| it.since.min(upgrade)))
+    let alarm = alarms.iter().find(|it| it.details.sensor == id.sensor);
+    Ok(
+        match alarm.and_then(|it| Some((it.since, it.clone().open_for(owner)?))) {
+            None => Err(AlarmRefusal::NotOpen),
+            Some((_, shown)) if since.is_some_and(|it| it != shown.since) => {
+                Err(AlarmRefusal::RaisedAgain)
+            }
+            Some((start, _)) => Ok(Some(start)),
+        },
+    )
 }
 
 /// Returns the open alarms of a device and a rule.

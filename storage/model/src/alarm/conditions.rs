@@ -58,8 +58,8 @@ pub struct Verdict {
     pub source: Option<u32>,
     /// The sensor's own time.
     pub time: Option<Timestamp>,
-    /// The time of the device's handover, if the item is dated before it.
-    pub buffered_before: Option<Timestamp>,
+    /// Whether the item is dated before the device's handover.
+    pub is_buffered: bool,
     pub fault: Option<Fault>,
 }
 
@@ -240,7 +240,7 @@ impl ValueConditions {
         visit: &mut dyn FnMut(&Item<'_, '_>, Verdict),
     ) {
         let visit = &mut |item: &Item<'_, '_>, mut verdict: Verdict| {
-            verdict.buffered_before = reading.buffered_before(verdict.time);
+            verdict.is_buffered = reading.is_buffered(verdict.time);
             visit(item, verdict);
         };
         if let Some(measurement) = &self.measurement {

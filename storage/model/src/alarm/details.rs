@@ -45,8 +45,8 @@ pub enum AlarmField {
     Unit(String),
     /// The time of its event, if that was much later than its start.
     AnnouncedAt(Timestamp),
-    /// The alarm rests only on values that are dated before the handover at this time.
-    BufferedBefore(Timestamp),
+    /// The alarm rests only on values that are dated before the device's handover.
+    Buffered,
 }
 
 /// The digests of the topics, modules and components that keep an alarm open, each with its alternatives of `raiseWhen`
@@ -107,12 +107,9 @@ impl AlarmDetails {
         }
     }
 
-    /// See [`AlarmField::BufferedBefore`].
-    pub fn buffered_before(&self) -> Option<Timestamp> {
-        self.extension.0.iter().find_map(|it| match it {
-            AlarmField::BufferedBefore(handover) => Some(*handover),
-            _ => None,
-        })
+    /// See [`AlarmField::Buffered`].
+    pub fn is_buffered(&self) -> bool {
+        self.extension.0.contains(&AlarmField::Buffered)
     }
 
     pub fn set_sources(&mut self, sources: &AlarmSources) {

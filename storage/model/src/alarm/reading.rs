@@ -152,9 +152,9 @@ impl<'a> Reading<'a> {
         }
     }
 
-    /// Returns the time of the handover, if the message or an item with this time precedes it.
-    pub(super) fn buffered_before(&self, time: Option<Timestamp>) -> Option<Timestamp> {
-        (self.is_buffered || time.is_some_and(|it| it < self.handover)).then_some(self.handover)
+    /// Returns whether the message, or an item with this time, is dated before the handover.
+    pub(super) fn is_buffered(&self, time: Option<Timestamp>) -> bool {
+        self.is_buffered || time.is_some_and(|it| it < self.handover)
     }
 
     /// Returns the message's first fields, as a condition would write them.

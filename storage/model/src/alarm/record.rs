@@ -196,11 +196,7 @@ impl AlarmRecord {
     /// Returns an open alarm as the customer who has a device with this id may see it. The upgrade to 0.8 ends no alarm, and
     /// the time before it may be an earlier customer's. So an older alarm appears to have begun at the upgrade.
     pub fn open_for(mut self, owner: &Ownership) -> Option<Self> {
-        let is_buffered = self
-            .details
-            .buffered_before()
-            .is_some_and(|it| it <= owner.since);
-        if self.generation != owner.generation || is_buffered {
+        if self.generation != owner.generation || self.details.is_buffered() {
             return None;
         }
         if self.began_at() >= owner.since {
@@ -229,7 +225,7 @@ impl AlarmRecord {
         self.details
             .extension
             .0
-            .retain(|it| !matches!(it, AlarmField::BufferedBefore(_)));
+            .retain(|it| *it != AlarmField::Buffered);
     }
 
     /// Returns the fields that an [`Alarm`] has. An alarm on values gets a `silent_for` of zero.

@@ -251,7 +251,7 @@ impl LastMessages {
         }
         let latest = self.slots.entry(slot).or_insert_with(|| Latest {
             newest: cause.clone(),
-            is_buffered: verdict.buffered_before.is_some(),
+            is_buffered: verdict.is_buffered,
             fault: verdict.fault.take(),
             raising: None,
             decided: 0,

@@ -76,7 +76,7 @@ impl Phase {
         let details = &record.details;
         Self {
             is_raised,
-            is_buffered: details.buffered_before().is_some(),
+            is_buffered: details.is_buffered(),
             since: if is_raised {
                 record.since
             } else {

@@ -75,7 +75,7 @@ impl Transition<'_> {
             .extend(unit.map(|it| AlarmField::Unit(it.to_owned())));
         extension
             .0
-            .extend(verdict.buffered_before.map(AlarmField::BufferedBefore));
+            .extend(verdict.is_buffered.then_some(AlarmField::Buffered));
         let alarm = Box::new(AlarmRecord {
             device: self.device.clone(),
             generation,
@@ -151,7 +151,7 @@ impl Transition<'_> {
 
     /// Shows the new customer an alarm that rests on values from before the handover, if this later item meets the condition too.
     pub(super) fn confirm(&mut self, verdict: &Verdict, cause: &dyn Fn() -> ValueCause) {
-        let is_confirmed = verdict.true_branches != 0 && verdict.buffered_before.is_none();
+        let is_confirmed = verdict.true_branches != 0 && !verdict.is_buffered;
         if let Some(phase) = self
             .phase
             .as_mut()

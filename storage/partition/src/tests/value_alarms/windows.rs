@@ -233,13 +233,13 @@ fn readings_dated_before_a_handover_raise_an_alarm_that_later_ones_confirm_witho
             leader.events()[0]["values"],
             json!({"avg('t', '12m')": 460})
         );
-        assert!(leader.open()[0].details.buffered_before().is_some());
+        assert!(leader.open()[0].details.is_buffered());
         if has_new_leader {
             leader.begin_term();
         }
         send_each_minute(&mut leader, &[60.0]);
         let alarm = &leader.open()[0];
-        assert_eq!(alarm.details.buffered_before(), None);
+        assert!(!alarm.details.is_buffered());
         assert_eq!(
             alarm.to_json(None)["values"],
             json!({"avg('t', '12m')": 60})
